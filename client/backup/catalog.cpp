@@ -44,11 +44,6 @@ NameFields parse_fields(Bytes name) {
 
 // A name is accepted only if formatting its fields gives the same name.
 bool add_file(Bytes name, uint64_t bytes, Catalog* catalog) {
-  const KeyspaceFile marker{std::string(name.substr(0, name.find('.')))};
-  if (sdk::is_keyspace_name(marker.keyspace) && name == marker.name()) {
-    catalog->keyspace = marker.keyspace;
-    return true;
-  }
   const NameFields fields = parse_fields(name);
   const auto add = [&](const auto& file, auto* files) {
     const std::string own = file.name();
@@ -61,6 +56,12 @@ bool add_file(Bytes name, uint64_t bytes, Catalog* catalog) {
     }
     return true;
   };
+  const KeyspaceFile marker{std::string(name.substr(0, name.find('.')))};
+  std::vector<KeyspaceFile> markers;
+  if (sdk::is_keyspace_name(marker.keyspace) && add(marker, &markers)) {
+    if (!markers.empty()) catalog->keyspace = marker.keyspace;
+    return true;
+  }
   const auto [first, second, time_ms] = fields;
   return add(BaseFile{first, time_ms, bytes}, &catalog->bases) ||
          (first <= second && (add(ChangeFile{first, second, time_ms, bytes}, &catalog->changes) ||

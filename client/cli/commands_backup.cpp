@@ -107,16 +107,15 @@ void print_contents(const backup::Contents& contents, Io& io) {
   if (count > kForeignFilesShown) io.out << "and " << count - kForeignFilesShown << " more\n";
 }
 
-// A name that fits no backup is not an error: it may be that of a copy, or may not be recorded.
-void select_keyspace(const std::string& name, backup::Contents* contents, Io& io) {
-  const auto is_other = [&](const backup::Catalog& catalog) {
-    return name != (catalog.keyspace.empty() ? "default" : catalog.keyspace);
-  };
-  if (!std::ranges::all_of(contents->clusters, is_other)) {
-    std::erase_if(contents->clusters, is_other);
-  } else if (!contents->clusters.empty()) {
-    io.err << "Warning: no backup here is marked as one of the keyspace '" << name
-           << "', so --keyspace is ignored.\n";
+// Falls back to the backups without a name, which `default` and earlier releases leave.
+void select_keyspace(const std::string& name, std::vector<backup::Catalog>* clusters, Io& io) {
+  const bool is_named = std::ranges::count(*clusters, name, &backup::Catalog::keyspace) > 0;
+  std::erase_if(*clusters, [&](const backup::Catalog& catalog) {
+    return catalog.keyspace != (is_named ? name : "");
+  });
+  if (!is_named && !clusters->empty() && name != "default") {
+    io.err << "Warning: no backup here names the keyspace '" << name
+           << "'. Those without a name are used, but may be of 'default'.\n";
   }
 }
 
@@ -128,7 +127,16 @@ Result<backup::Contents> read_backups(const Options& options, backup::Destinatio
   std::erase_if(contents->clusters, [&](const backup::Catalog& catalog) {
     return !options.cluster.empty() && catalog.cluster != options.cluster;
   });
-  if (!options.keyspace.empty()) select_keyspace(options.keyspace, &*contents, io);
+  if (!options.keyspace.empty() && !contents->clusters.empty()) {
+    const std::string found = contents->clusters.front().keyspace;
+    select_keyspace(options.keyspace, &contents->clusters, io);
+    if (contents->clusters.empty()) {
+      return Status(Code::kNotFound,
+                    fmt::format("{} has no backups of the keyspace '{}', but has some of '{}': "
+                                "check --keyspace and KVSTORE_KEYSPACE",
+                                destination.name(), options.keyspace, found));
+    }
+  }
   if (!contents->clusters.empty()) return contents;
   return Status(
       Code::kNotFound,
@@ -291,13 +299,13 @@ Result<BackupSource> open_backup(const Options& options, Io& io) {
   Result<backup::Contents> contents = read_backups(options, **destination, io);
   if (!contents) return contents.status();
   std::ranges::sort(contents->clusters, std::greater(), [](const backup::Catalog& catalog) {
-    return std::pair(catalog.keyspace.empty(),
-                     catalog.bases.empty() ? 0 : catalog.bases.back().time_ms);
+    return catalog.bases.empty() ? 0 : catalog.bases.back().time_ms;
   });
   if (contents->clusters.size() > 1 && options.command != "backup verify") {
-    return invalid(fmt::format(
-        "{} has backups of {} clusters: find the id with 'backup list', and pass it with --cluster",
-        (*destination)->name(), contents->clusters.size()));
+    return invalid(
+        fmt::format("{} has backups of {} clusters: find the id with 'backup list', and pass it "
+                    "with --cluster, or name the --keyspace",
+                    (*destination)->name(), contents->clusters.size()));
   }
   BackupSource source{std::move(*destination), std::move(contents->clusters.front()), {}};
   source.skipped.assign(std::next(contents->clusters.begin()), contents->clusters.end());

@@ -23,7 +23,7 @@ struct BackupSource {
 };
 
 // Lists --from, and selects the only cluster that fits --cluster and --keyspace.  NOT_FOUND if it
-// has no backups.  Of several clusters, `backup verify` prefers `default` and then the newest base,
+// has no backups.  Of several clusters, `backup verify` gets the one with the newest base,
 // so that its timer follows the agent to a restored cluster.
 Result<BackupSource> open_backup(const Options& options, Io& io);
 

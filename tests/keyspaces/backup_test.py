@@ -86,14 +86,18 @@ def test_keyspaces_that_share_a_destination_are_selected_by_name():
         equal(listed["foreign"], [])
         for name, folder in ids.items():
             assert folder in client(node, "--keyspace", name, "backup", "verify", "--from", destination)
-        assert ids["default"] in client(node, "backup", "verify", "--from", destination)
         restore(cluster, node, "copy", "--keyspace=events", "backup", "restore", "--from", destination)
         equal(client(node, "--keyspace=copy", "get", "owner"), "events\n")
 
-        other = subprocess.run([BUILD / "bin/kvstore-client", "--keyspace=jobs", "backup", "list", "--from", destination],
-                               capture_output=True, text=True, check=True)
-        assert "no backup here is marked as one of the keyspace 'jobs'" in other.stderr, other.stderr
-        assert "(keyspace events)" in other.stdout, other.stdout
+        def prune_jobs():
+            return subprocess.run([BUILD / "bin/kvstore-client", "--keyspace=jobs", "backup", "prune", "--keep=last=1",
+                                   "--from", destination], capture_output=True, text=True, check=False)
+
+        done = prune_jobs()
+        assert done.returncode == 0 and "Those without a name are used" in done.stderr, done
+        shutil.rmtree(destination / ids["default"])
+        done = prune_jobs()
+        assert done.returncode != 0 and "but has some of 'events'" in done.stderr, done
 
 
 def test_a_restored_status_key_is_neither_a_backup_nor_an_agent():
