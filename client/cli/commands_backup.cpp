@@ -128,13 +128,13 @@ Result<backup::Contents> read_backups(const Options& options, backup::Destinatio
     return !options.cluster.empty() && catalog.cluster != options.cluster;
   });
   if (!options.keyspace.empty() && !contents->clusters.empty()) {
-    const std::string found = contents->clusters.front().keyspace;
+    const std::string found = cluster_text(contents->clusters.front());
     select_keyspace(options.keyspace, &contents->clusters, io);
     if (contents->clusters.empty()) {
       return Status(Code::kNotFound,
-                    fmt::format("{} has no backups of the keyspace '{}', but has some of '{}': "
+                    fmt::format("{} has backups of cluster {}, which is not the keyspace '{}': "
                                 "check --keyspace and KVSTORE_KEYSPACE",
-                                destination.name(), options.keyspace, found));
+                                destination.name(), found, options.keyspace));
     }
   }
   if (!contents->clusters.empty()) return contents;
@@ -304,8 +304,11 @@ Result<BackupSource> open_backup(const Options& options, Io& io) {
   if (contents->clusters.size() > 1 && options.command != "backup verify") {
     return invalid(
         fmt::format("{} has backups of {} clusters: find the id with 'backup list', and pass it "
-                    "with --cluster, or name the --keyspace",
-                    (*destination)->name(), contents->clusters.size()));
+                    "with --cluster{}",
+                    (*destination)->name(), contents->clusters.size(),
+                    contents->clusters[0].keyspace != contents->clusters[1].keyspace
+                        ? ", or name the --keyspace"
+                        : ""));
   }
   BackupSource source{std::move(*destination), std::move(contents->clusters.front()), {}};
   source.skipped.assign(std::next(contents->clusters.begin()), contents->clusters.end());

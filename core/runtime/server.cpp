@@ -312,9 +312,9 @@ void Server::Impl::on_disk_use(const DiskUse& use) {
   const uint64_t reserve = options.node.disk_reserve_bytes;
   uint64_t needed = 0;
   each_replica([&needed](const Replica& one) { needed += one.disk_bytes_needed(); });
-  const uint64_t available = available_bytes(use.free_bytes, needed, reserve);
-  ballast.on_free_space(available);
-  const bool is_low = available < reserve + reserve / 8;
+  ballast.on_free_space(available_bytes(use.free_bytes, needed, reserve));
+  each_replica([&needed](const Replica& one) { needed += one.disk_bytes_for_deletes(); });
+  const bool is_low = available_bytes(use.free_bytes, needed, reserve) < reserve + reserve / 8;
   const std::vector<uint64_t>& used = use.used_bytes;  // the journal counts as log
   replica.on_disk_use({use.free_bytes, {used[0] + used[2], used[1]}}, needed, is_low);
   for (const ReplicaSet::ReplicaPtr& other : hosted.running())

@@ -97,7 +97,7 @@ def test_keyspaces_that_share_a_destination_are_selected_by_name():
         assert done.returncode == 0 and "Those without a name are used" in done.stderr, done
         shutil.rmtree(destination / ids["default"])
         done = prune_jobs()
-        assert done.returncode != 0 and "but has some of 'events'" in done.stderr, done
+        assert done.returncode != 0 and "(keyspace events), which is not the keyspace 'jobs'" in done.stderr, done
 
 
 def test_a_restored_status_key_is_neither_a_backup_nor_an_agent():

@@ -195,11 +195,13 @@ void Replica::publish(const NodeView& view) {
 }
 
 uint64_t Replica::disk_bytes_needed() const {
-  // A delete copies encrypted values to the history.  The reserve covers one such command, but
-  // each keyspace can run one at the same time.
-  const uint64_t for_deletes =
-      is_encrypted_ ? std::min(keyspace_bytes_.load(), kv::kTxnHistoryBytesMax) : 0;
-  return log_store_.disk_bytes_needed() + state_store_.disk_bytes_needed() + for_deletes;
+  return log_store_.disk_bytes_needed() + state_store_.disk_bytes_needed();
+}
+
+uint64_t Replica::disk_bytes_for_deletes() const {
+  if (!is_encrypted_) return 0;
+  const uint64_t batch_bytes = options_.limits.txn_ops_max * kv::kPartBytes;
+  return std::min(keyspace_bytes_.load(), std::max(kv::kTxnHistoryBytesMax, batch_bytes));
 }
 
 void Replica::on_disk_use(const DiskUse& use, uint64_t needed_bytes, bool is_low) {

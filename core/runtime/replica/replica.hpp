@@ -90,6 +90,9 @@ class Replica final : private ObserverPort {
   }
   uint64_t snapshot_bytes_received() const { return snapshots_->received_bytes(); }
   uint64_t disk_bytes_needed() const;
+  // A delete copies encrypted values to the history, and a batch cannot be split.  The reserve
+  // covers one such command, but each keyspace can run one at the same time.
+  uint64_t disk_bytes_for_deletes() const;
   bool shares_syncs() const { return log_store_.shares_syncs(); }
   void on_disk_use(const DiskUse& use, uint64_t needed_bytes, bool is_low);
   // Ends the watches and downloads.

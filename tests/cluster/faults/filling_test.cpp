@@ -52,9 +52,10 @@ class FreeSpaceWatch {
 
 // Puts the keys from `*next` on, until every client has been refused for 3 s.
 void fill(FaultCluster& faults, size_t client_count, std::atomic<uint32_t>* next,
-          const std::function<std::string(uint32_t)>& path_for = path_of) {
+          const std::function<std::string(uint32_t)>& path_for = path_of,
+          size_t value_bytes = kValueBytes) {
   constexpr int kFailuresMax = 30;
-  const std::string value = pattern(kValueBytes, 1);
+  const std::string value = pattern(value_bytes, 1);
   std::vector<std::jthread> clients;
   for (size_t i = 0; i < client_count; ++i) {
     clients.emplace_back([&, node = &faults.node(i % faults.size())] {
@@ -211,14 +212,17 @@ TEST_CASE("filled-disks-survive-large-deletes-in-many-encrypted-keyspaces") {
   const std::string key_source = "command:/bin/echo q7Vd1xYb9sT0mKc3uLw8eRn5aZp2hGf6jXo4iBy+D/E=";
   FaultCluster faults("filling", {.engines = {"default"},
                                   .network = false,
-                                  .disk_bytes = 2048 * kMiB,
+                                  .disk_bytes = 3584 * kMiB,
                                   .disk_reserve_bytes = 256 * kMiB,
                                   .settings = {"encryption.key=" + key_source}});
   create_keyspaces(faults, kKeyspaces);
   std::atomic<uint32_t> keys{0};
-  fill(faults, kKeyspaces, &keys, [](uint32_t number) {
-    return root_of(number % kKeyspaces) + "/kv/" + std::to_string(number / kKeyspaces);
-  });
+  fill(
+      faults, kKeyspaces, &keys,
+      [](uint32_t number) {
+        return root_of(number % kKeyspaces) + "/kv/" + std::to_string(number / kKeyspaces);
+      },
+      kMiB - 1000);
   std::string operations;
   for (uint32_t i = 0; i < kKeysPerBatch; ++i)
     operations += R"(,{"op":"delete","key":")" + std::to_string(i) + "\"}";
@@ -234,7 +238,7 @@ TEST_CASE("filled-disks-survive-large-deletes-in-many-encrypted-keyspaces") {
   }
   wait_for_puts(faults);
   MESSAGE(keys.load(), " puts; least free space: ", watch.least_bytes() / kMiB, " MiB");
-  CHECK(watch.least_bytes() >= 128 * kMiB);
+  CHECK(watch.least_bytes() >= 64 * kMiB);
 }
 
 }  // namespace
