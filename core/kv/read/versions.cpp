@@ -156,10 +156,10 @@ Status scan_records(View& view, const KeyInterval& interval, uint32_t flags, uin
   };
   const auto take_head = [&](Bytes key, const Head& head) {
     if (const std::optional<Record> record = decode_record_head(head)) return visit(key, *record);
-    bool wanted = false;
-    const Status read = view.get(kTableUser, key, [&](Bytes value) { wanted = take(key, value); });
+    std::string stored;  // a copy, because `visit` may use the view
+    const Status read = view.get(kTableUser, key, [&](Bytes value) { stored = value; });
     if (!read.ok()) record_status = read;
-    return wanted;
+    return read.ok() && take(key, stored);
   };
   const bool reverse = (flags & kOpReverse) != 0, keys_only = (flags & kOpKeysOnly) != 0;
   const ScanOptions options{kTableUser, interval.lower, interval.upper, reverse, false, expected};
