@@ -9,7 +9,7 @@ add_library(kvstore_client STATIC
   lib/response.cpp lib/async.cpp lib/caller.cpp lib/cancel.cpp lib/change_lines.cpp lib/client.cpp lib/client_snapshot.cpp
   lib/client_txn.cpp lib/codec.cpp lib/endpoint.cpp lib/http.cpp lib/item_lines.cpp lib/request_id.cpp lib/percent.cpp
   lib/txn_codec.cpp lib/watcher.cpp lib/client_auth.cpp lib/connection.cpp lib/credentials.cpp lib/tls.cpp
-  lib/tls_socket.cpp lib/client_keyspaces.cpp)
+  lib/tls_socket.cpp lib/client_keyspaces.cpp lib/nearest.cpp)
 target_include_directories(kvstore_client
   PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>
   PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/lib
@@ -24,7 +24,7 @@ kvs_unchecked_enums(kvstore_client)
 kvs_precompile(kvstore_client json)
 
 # Separate, so that kvstore_client contains no generated code.  See grpc/README.md.
-add_library(kvstore_client_grpc STATIC grpc/reply.cpp grpc/request.cpp grpc/session.cpp grpc/transport.cpp)
+add_library(kvstore_client_grpc STATIC grpc/channel.cpp grpc/reply.cpp grpc/request.cpp grpc/session.cpp grpc/transport.cpp)
 target_include_directories(kvstore_client_grpc PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} PRIVATE lib)
 target_link_libraries(kvstore_client_grpc
   PUBLIC kvstore_client PRIVATE kvstore_proto_documents PkgConfig::NGHTTP2 Poco::Net)
@@ -40,17 +40,19 @@ kvs_warnings(kvstore_client_bench)
 kvs_precompile(kvstore_client_bench std)
 
 add_subdirectory(backup)
+add_subdirectory(etcd)
+add_subdirectory(mirror)
 add_subdirectory(restore)
 
 # The program without main(), so that tests can link it.
 add_library(kvstore_client_cli STATIC
   cli/commands_audit.cpp cli/commands_backup.cpp cli/commands_level.cpp cli/commands_namespace.cpp
-  cert/directory.cpp cert/x509.cpp cli/commands_cert.cpp cli/commands_keyspace.cpp
+  cert/directory.cpp cert/x509.cpp cli/commands_cert.cpp cli/commands_keyspace.cpp cli/commands_mirror.cpp cli/commands_rejoin.cpp
   cli/auth_request.cpp cli/commands_auth.cpp cli/commands_role.cpp cli/commands_user.cpp cli/credentials.cpp
   cli/bench_report.cpp cli/commands_bench.cpp cli/commands_cluster.cpp cli/commands_kv.cpp cli/commands_txn.cpp
   cli/child_process.cpp cli/commands_import.cpp cli/commands_lease.cpp cli/commands_lock.cpp
   cli/commands_snapshot.cpp cli/commands_watch.cpp cli/event_loop.cpp cli/import_reader.cpp
-  cli/commands_restore.cpp cli/restore_directory.cpp cli/trial_restore.cpp
+  cli/commands_restore.cpp cli/etcd_snapshot.cpp cli/restore_directory.cpp cli/trial_restore.cpp
   cli/command.cpp cli/completion.cpp cli/display.cpp cli/durable_output.cpp cli/json_out.cpp cli/options.cpp
   cli/progress.cpp cli/run.cpp cli/value_io.cpp)
 target_include_directories(kvstore_client_cli PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/cli)
@@ -58,8 +60,8 @@ target_compile_definitions(kvstore_client_cli PRIVATE KVS_VERSION="${PROJECT_VER
 target_link_libraries(kvstore_client_cli
   PUBLIC kvstore_client kvstore_client_bench PRIVATE kvstore_commit CLI11::CLI11 fmt::fmt nlohmann_json::nlohmann_json)
 # Needed for snapshot files, their keys, and audit files.  No other part of the core is linked.
-target_link_libraries(kvstore_client_cli PRIVATE kvstore_client_backup_agent kvstore_client_restore
-  kvstore_wire kvstore_seal kvstore_secret_file OpenSSL::Crypto)
+target_link_libraries(kvstore_client_cli PRIVATE kvstore_client_backup_agent kvstore_client_etcd kvstore_client_restore
+  kvstore_client_mirror kvstore_wire kvstore_seal kvstore_secret_file OpenSSL::Crypto)
 kvs_warnings(kvstore_client_cli)
 kvs_optimise_lightly(kvstore_client_cli)
 kvs_precompile(kvstore_client_cli json)

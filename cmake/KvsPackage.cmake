@@ -31,15 +31,19 @@ function(kvs_package component)
     ${only})
 endfunction()
 
-# kvs_package_services(COMPONENT UNITS unit... [SYSUSERS file] DATA directory CONFFILE file MODE permission...):
-# the maintainer scripts and the configuration file of a package with systemd units.
+# kvs_package_services(COMPONENT UNITS unit... [SYSUSERS file] DATA directory CONFFILES file... MODE permission...):
+# the maintainer scripts and the configuration files of a package with systemd units.
 function(kvs_package_services component)
-  cmake_parse_arguments(ARG "" "SYSUSERS;DATA;CONFFILE" "UNITS;MODE" ${ARGN})
-  install(FILES deploy/${ARG_CONFFILE} DESTINATION /etc/kvstore PERMISSIONS ${ARG_MODE}
-    COMPONENT ${component} EXCLUDE_FROM_ALL)
+  cmake_parse_arguments(ARG "" "SYSUSERS;DATA" "UNITS;CONFFILES;MODE" ${ARGN})
+  set(conffiles "")
+  foreach(name ${ARG_CONFFILES})
+    install(FILES deploy/${name} DESTINATION /etc/kvstore PERMISSIONS ${ARG_MODE}
+      COMPONENT ${component} EXCLUDE_FROM_ALL)
+    string(APPEND conffiles "/etc/kvstore/${name}\n")
+  endforeach()
 
   set(control ${CMAKE_BINARY_DIR}/debian/${component})
-  file(CONFIGURE OUTPUT ${control}/conffiles CONTENT "/etc/kvstore/${ARG_CONFFILE}\n")
+  file(CONFIGURE OUTPUT ${control}/conffiles CONTENT "${conffiles}")
   set(files ${control}/conffiles)
   list(JOIN ARG_UNITS " " UNITS)
   if(ARG_SYSUSERS)
@@ -62,7 +66,7 @@ kvs_package(server SECTION database SUMMARY "replicated key-value store" DESCRIP
   "This package contains the server, its plugins, a systemd unit and the"
   "documentation. It does not start the server.")
 kvs_package_services(server UNITS kvstore-server.service SYSUSERS kvstore.conf DATA /var/lib/kvstore
-  CONFFILE kvstore.json MODE OWNER_READ OWNER_WRITE GROUP_READ WORLD_READ)
+  CONFFILES kvstore.json MODE OWNER_READ OWNER_WRITE GROUP_READ WORLD_READ)
 # systemd provides the second name.  The first keeps systemd out of containers.
 set(CPACK_DEBIAN_SERVER_PACKAGE_DEPENDS "systemd-standalone-sysusers | systemd-sysusers")
 set(CPACK_DEBIAN_SERVER_PACKAGE_RECOMMENDS kvstore-client)
@@ -72,8 +76,8 @@ kvs_package(client SECTION database SUMMARY "command-line client for the kvstore
   "."
   "This package contains kvstore-client. It reads, writes and watches keys, and"
   "manages the members, users, certificates and backups of a cluster.")
-kvs_package_services(client UNITS ${KVS_BACKUP_UNITS} DATA /var/lib/kvstore-backup
-  CONFFILE backup.env MODE OWNER_READ OWNER_WRITE)
+kvs_package_services(client UNITS ${KVS_CLIENT_UNITS} DATA /var/lib/kvstore-backup
+  CONFFILES backup.env mirror.env MODE OWNER_READ OWNER_WRITE)
 set(CPACK_DEBIAN_CLIENT_PACKAGE_RECOMMENDS rclone)
 install(FILES ${debian}/client.lintian-overrides DESTINATION share/lintian/overrides RENAME kvstore-client
   COMPONENT client EXCLUDE_FROM_ALL)

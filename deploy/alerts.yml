@@ -65,6 +65,14 @@ groups:
           summary: "{{ $labels.node_id }} ({{ $labels.peer }}) is {{ $value }} log entries behind the leader"
           action: "Compare its disk and network with those of the other members. If it falls behind the retained log, it will need a snapshot."
           runbook: docs/operations.md#kvstorepeerlags
+      - alert: KvstoreStateStale
+        expr: kvstore_state_age_seconds > 10
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}{{ with $labels.keyspace }} (keyspace {{ . }}){{ end }} may serve data that is {{ $value | humanizeDuration }} old"
+          action: "Check its link to the leader, and its disk. Send its clients to another node meanwhile."
+          runbook: docs/operations.md#kvstorestatestale
       - alert: KvstoreApplyLags
         expr: kvstore_raft_commit_index - kvstore_raft_applied_index > 10000
         for: 2m
@@ -177,6 +185,23 @@ groups:
           summary: "{{ $labels.instance }} has lost audit records or cannot write its audit file"
           action: "The node's log gives the reason. Check the free space and the speed of the disk that holds audit.file."
           runbook: docs/operations.md#kvstoreauditlogincomplete
+      # The lag also grows without a mirror, and on a cluster that stays demoted or fenced.
+      - alert: KvstoreStandbyLags
+        expr: kvstore_standby_lag_seconds > 60
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}{{ with $labels.keyspace }} (keyspace {{ . }}){{ end }} may lack the primary's writes of the last {{ $value | humanizeDuration }}"
+          action: "Run kvstore-client mirror status on this cluster, and read the mirror's log with journalctl -u kvstore-mirror."
+          runbook: docs/operations.md#kvstorestandbylags
+      # This rule needs the --metrics of kvstore-client mirror run.
+      - alert: KvstoreMirrorRepeatsBases
+        expr: round(increase(kvstore_mirror_bases_total[6h])) >= 3
+        labels: {severity: warning}
+        annotations:
+          summary: "the mirror on {{ $labels.instance }} has begun {{ $value }} full copies in 6 hours"
+          action: "Its log gives the reason. If changes were compacted, raise history.bytes_max and history.keep_ms on the source."
+          runbook: docs/operations.md#kvstoremirrorrepeatsbases
       # The remaining rules need the --metrics of kvstore-client backup run.
       - alert: KvstoreBackupAgentDown
         expr: max by (name) (last_over_time(kvstore_backup_active[7d])) unless max by (name) (kvstore_backup_active == 1)

@@ -26,6 +26,7 @@ struct Flag {
 
 constexpr Flag kFlags[] = {
     {"--node-id", "KVSTORE_NODE_ID", "node_id", "NAME", "Name of this node, unique in the cluster"},
+    {"--zone", "KVSTORE_ZONE", "zone", "NAME", "Zone or datacenter in which this node runs"},
     {"--bind-address", "KVSTORE_BIND_ADDRESS", "bind_address", "HOST:PORT",
      "Address to listen on for other nodes (default 127.0.0.1:7001)"},
     {"--advertise-address", "KVSTORE_ADVERTISE_ADDRESS", "advertise_address", "HOST:PORT",

@@ -124,6 +124,8 @@ struct Config {
   uint64_t format = kConfigFormat;
   std::string node_id;
   std::string cluster_name = "kvstore";
+  std::string zone;
+  std::vector<std::string> leader_zones;
   std::string compatibility = "none";
   std::string bind_address = "127.0.0.1:7001";
   std::string advertise_address;  // empty: bind_address

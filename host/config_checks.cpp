@@ -106,7 +106,13 @@ Status check_bootstrap(const Config& c) {
              "of them");
 }
 
+Status check_zones(const Config& c) {
+  if (c.leader_zones.empty() || !c.zone.empty()) return Status();
+  return bad("/leader_zones", "is set, but this node has no zone; set zone or --zone");
+}
+
 constexpr Constraint kConstraints[] = {{"bind_address", check_reachable},
+                                       {"leader_zones", check_zones},
                                        {"initial_members", check_bootstrap},
                                        {"encryption", check_old_key},
                                        {"apis", check_apis},

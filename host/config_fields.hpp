@@ -107,6 +107,8 @@ void top_fields(Visit&& visit, Top& c) {
   visit("format", c.format);
   visit("node_id", c.node_id);
   visit("cluster_name", c.cluster_name);
+  visit("zone", c.zone);
+  visit("leader_zones", c.leader_zones);
   visit("compatibility", c.compatibility);
   visit("bind_address", c.bind_address);
   visit("advertise_address", c.advertise_address);

@@ -64,6 +64,7 @@ bool add_file(Bytes name, uint64_t bytes, Catalog* catalog) {
   }
   const auto [first, second, time_ms] = fields;
   return add(BaseFile{first, time_ms, bytes}, &catalog->bases) ||
+         add(ChangeFile{first + 1, first, time_ms, bytes}, &catalog->changes) ||
          (first <= second && (add(ChangeFile{first, second, time_ms, bytes}, &catalog->changes) ||
                               add(VerifiedFile{first, second, time_ms}, &catalog->verified)));
 }
@@ -71,8 +72,9 @@ bool add_file(Bytes name, uint64_t bytes, Catalog* catalog) {
 void sort_files(Catalog* catalog) {
   std::ranges::sort(catalog->bases, {},
                     [](const BaseFile& f) { return std::tuple(f.revision, f.time_ms); });
-  std::ranges::sort(catalog->changes, {},
-                    [](const ChangeFile& f) { return std::tuple(f.first, ~f.last, f.time_ms); });
+  std::ranges::sort(catalog->changes, {}, [](const ChangeFile& f) {
+    return std::tuple(f.first, !f.has_only_rules(), ~f.last, f.time_ms);
+  });
   std::ranges::sort(catalog->verified, {}, [](const VerifiedFile& f) {
     return std::tuple(f.base_revision, f.base_time_ms, f.last);
   });
@@ -125,6 +127,8 @@ std::string BaseFile::name() const {
 }
 
 std::string ChangeFile::name() const {
+  if (has_only_rules())
+    return fmt::format("{:012}-{}.rules", last, format_time(time_ms, kNameTime));
   return fmt::format("{:012}-{:012}-{}.changes", first, last, format_time(time_ms, kNameTime));
 }
 
@@ -144,7 +148,7 @@ uint64_t Chain::last_time_ms() const {
 Chain Catalog::chain_of(const BaseFile& base) const {
   Chain chain{base, {}};
   for (const ChangeFile& file : changes) {
-    if (file.last <= chain.last_revision()) continue;
+    if (!file.extends(chain.last_revision())) continue;
     if (file.first > chain.last_revision() + 1) break;
     chain.changes.push_back(file);
   }

@@ -33,6 +33,10 @@ struct ChangeFile {
   uint64_t time_ms = 0;  // no later revision has an earlier time, so the file is complete up to it
   uint64_t bytes = 0;
 
+  // Such a file has no revisions, but changes of the rules that follow `last`.
+  bool has_only_rules() const { return first == last + 1; }
+  // Returns true if it may have something that a state at `revision` lacks.
+  bool extends(uint64_t revision) const { return last > revision || first > revision; }
   std::string name() const;
 };
 
@@ -78,7 +82,7 @@ struct Period {
 struct Catalog {
   std::string cluster;                 // its id, which is the name of its folder
   std::vector<BaseFile> bases;         // by revision, then by time
-  std::vector<ChangeFile> changes;     // by first revision; of equal ones, the longest is first
+  std::vector<ChangeFile> changes;     // by first revision; then those with only rules, the longest
   std::vector<VerifiedFile> verified;  // by base, then by last revision
   std::vector<PartFile> parts;
   std::string keyspace = {};  // empty for "default", and if the agent did not record it

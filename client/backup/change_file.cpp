@@ -16,13 +16,20 @@ namespace kvstore::backup {
 namespace {
 
 constexpr Bytes kMagic = "KVSCHNG\n";
-constexpr uint32_t kFormat = 1;
+constexpr uint32_t kFormat = 1, kRulesFormat = 2;
 constexpr size_t kStartBytes = kMagic.size() + 4;
 constexpr size_t kSizeBytes = 4;
 // The largest value that a server can be configured to accept, and the other fields.
 constexpr size_t kRecordBytesMax = (size_t{1} << 30) + (1 << 20);
 
-enum RecordType : uint8_t { kHeader = 1, kPut = 2, kDelete = 3, kExpiry = 4, kTrailer = 5 };
+enum RecordType : uint8_t {
+  kHeader = 1,
+  kPut = 2,
+  kDelete = 3,
+  kExpiry = 4,
+  kTrailer = 5,
+  kRules = 6
+};
 
 class Sha256 {
  public:
@@ -95,15 +102,17 @@ struct ChangeWriter::State {
   Sha256 hash;
   Status status;  // the first error
   uint64_t first = 0, changes = 0;
+  bool with_rules = false;
 };
 
 ChangeWriter::ChangeWriter(ScratchFile file, const std::string& cluster, uint64_t first,
-                           seal::KeyPtr key)
+                           seal::KeyPtr key, bool with_rules)
     : state_(std::make_unique<State>(std::move(file))) {
   state_->first = first;
+  state_->with_rules = with_rules;
   if (key) state_->encrypter.emplace(std::move(key));
   std::string start(kMagic), header;
-  Encoder(&start).u32(kFormat);
+  Encoder(&start).u32(with_rules ? kRulesFormat : kFormat);
   state_->status = state_->store(start);
   Encoder encoder(&header);
   encoder.u8(kHeader);
@@ -129,6 +138,16 @@ Status ChangeWriter::add(const Change& change) {
   return state_->add_record(fields, change.value);
 }
 
+Status ChangeWriter::add_rules(const RuleChanges& rules) {
+  KVS_ASSERT(with_rules());
+  std::string fields;
+  Encoder encoder(&fields);
+  encoder.u8(kRules);
+  for (const uint64_t n : {rules.begin, rules.end, rules.revision}) encoder.varint(n);
+  for (const kv::SystemEvent& event : rules.events) kv::append_feed_record(event, &fields);
+  return state_->add_record(fields);
+}
+
 Result<ChangeFile> ChangeWriter::finish(uint64_t last, uint64_t time_ms) {
   State& state = *state_;
   std::string trailer;
@@ -141,6 +160,10 @@ Result<ChangeFile> ChangeWriter::finish(uint64_t last, uint64_t time_ms) {
   if (status.ok() && state.encrypter) status = state.file.append(state.encrypter->finish());
   if (!status.ok()) return status;
   return ChangeFile{state.first, last, time_ms, state.file.bytes()};
+}
+
+bool ChangeWriter::with_rules() const {
+  return state_->with_rules;
 }
 
 uint64_t ChangeWriter::changes() const {
@@ -164,6 +187,7 @@ struct ChangeReader::State {
   Status take_record(Bytes record, ChangeSink sink);
   Status take_header(Decoder* in);
   Status take_change(uint8_t type, Decoder* in, ChangeSink sink);
+  Status take_rules(Decoder* in);
   Status take_trailer(Decoder* in);
 
   const std::string cluster;
@@ -174,6 +198,8 @@ struct ChangeReader::State {
   Sha256 hash;
   bool has_header = false, has_trailer = false, stream_ended = false;
   uint64_t revision = 0, changes = 0;
+  bool expects_rules = false;
+  RuleChanges rules;
 };
 
 Status ChangeReader::State::take_start(Bytes* piece) {
@@ -184,9 +210,11 @@ Status ChangeReader::State::take_start(Bytes* piece) {
   Decoder decoder(start);
   if (decoder.raw(kMagic.size()) != kMagic) return corrupt("this is not a change file");
   const uint32_t format = decoder.u32();
-  if (format == kFormat) return Status();
+  expects_rules = format == kRulesFormat;
+  if (format == kFormat || expects_rules) return Status();
   return {Code::kUnsupported,
-          fmt::format("format {} is unknown; this program reads format {}", format, kFormat)};
+          fmt::format("format {} is unknown; this program reads formats up to {}", format,
+                      kRulesFormat)};
 }
 
 Status ChangeReader::State::take_plaintext(Bytes piece, ChangeSink sink) {
@@ -221,10 +249,12 @@ Status ChangeReader::State::take_records(Bytes piece, ChangeSink sink) {
 Status ChangeReader::State::take_record(Bytes record, ChangeSink sink) {
   Decoder in(record);
   const uint8_t type = in.u8();
-  if (has_trailer || type < kHeader || type > kTrailer || (type == kHeader) == has_header) {
+  if (has_trailer || type < kHeader || type > (expects_rules ? kRules : kTrailer) ||
+      (type == kHeader) == has_header) {
     return corrupt(fmt::format("unexpected record of type {}", type));
   }
   if (type == kHeader) return take_header(&in);
+  if (type == kRules) return take_rules(&in);
   return type == kTrailer ? take_trailer(&in) : take_change(type, &in, sink);
 }
 
@@ -259,6 +289,13 @@ Status ChangeReader::State::take_change(uint8_t type, Decoder* in, ChangeSink si
   return sink(change);
 }
 
+Status ChangeReader::State::take_rules(Decoder* in) {
+  expects_rules = false;
+  for (uint64_t* n : {&rules.begin, &rules.end, &rules.revision}) *n = in->varint();
+  const Status added = rules.add_events(in->raw(in->remaining()));
+  return in->ok() && added.ok() ? Status() : corrupt("the changes of the rules are damaged");
+}
+
 Status ChangeReader::State::take_trailer(Decoder* in) {
   has_trailer = true;
   ChangeFile own = expected;
@@ -289,6 +326,10 @@ Status ChangeReader::finish(ChangeSink sink) {
   if (!status.ok() || (state.has_trailer && state.stream_ended && state.records.empty()))
     return status;
   return corrupt("the file is truncated");
+}
+
+const RuleChanges& ChangeReader::rules() const {
+  return state_->rules;
 }
 
 }  // namespace kvstore::backup

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "backup/catalog.hpp"
+#include "backup/rule_changes.hpp"
 #include "seal/cipher.hpp"
 #include "wire/backup_status.hpp"
 
@@ -38,14 +39,18 @@ using ChangeSink = FunctionRef<Status(const Change& change)>;
 // Lifecycle: add() each change in order, then finish().  After an error, discard the writer.
 class ChangeWriter {
  public:
-  // `key` may be null.
-  ChangeWriter(ScratchFile file, const std::string& cluster, uint64_t first, seal::KeyPtr key);
+  // `key` may be null.  Without `with_rules`, earlier releases can read the file.
+  ChangeWriter(ScratchFile file, const std::string& cluster, uint64_t first, seal::KeyPtr key,
+               bool with_rules = false);
   ~ChangeWriter();
 
   Status add(const Change& change);
+  // Requires with_rules().  Call it at most once.
+  Status add_rules(const RuleChanges& rules);
   // `last` and `time_ms` are those of ChangeFile.
   Result<ChangeFile> finish(uint64_t last, uint64_t time_ms);
 
+  bool with_rules() const;
   uint64_t changes() const;
   const ScratchFile& file() const;
 
@@ -54,7 +59,8 @@ class ChangeWriter {
   const std::unique_ptr<State> state_;
 };
 
-// Reads the stored bytes of a change file in pieces of any size.  Buffers one change.
+// Reads the stored bytes of a change file in pieces of any size.  Buffers one change, and the
+// rules.
 //
 // The hash is at the end, so the delivered changes are valid only if finish() succeeds.
 // Lifecycle: feed() each piece, then finish().  After an error, discard the reader.
@@ -67,6 +73,8 @@ class ChangeReader {
 
   Status feed(Bytes piece, ChangeSink sink);
   Status finish(ChangeSink sink);
+  // Call after finish().  A file without rules has the default value.
+  const RuleChanges& rules() const;
 
  private:
   struct State;

@@ -99,9 +99,9 @@ std::vector<StoredFile> obsolete_files(const Catalog& catalog, const Retention& 
     if (!kept[i]) out.push_back({catalog.path_of(bases[i]), bases[i].bytes});
   }
   for (const ChangeFile& file : catalog.changes) {
-    const bool is_verified =
-        verified != nullptr && file.last > verified->base_revision && file.first <= verified->last;
-    if (file.last <= bases[first].revision && !is_verified)
+    const bool is_verified = verified != nullptr && file.extends(verified->base_revision) &&
+                             std::min(file.first, file.last) <= verified->last;
+    if (!file.extends(bases[first].revision) && !is_verified)
       out.push_back({catalog.path_of(file), file.bytes});
   }
   for (const VerifiedFile& marker : catalog.verified) {

@@ -19,16 +19,18 @@ Result<Contents> read_contents(Destination& destination) {
 }
 
 Status read_changes(Destination& destination, const Catalog& catalog, const ChangeFile& file,
-                    const seal::KeyPtr& key, ChangeSink sink) {
+                    const seal::KeyPtr& key, ChangeSink sink, RuleChanges* rules) {
   const std::string path = catalog.path_of(file);
   const auto named = [&](const Status& status) {
     if (status.ok()) return status;
     return Status(status.code(), destination.name() + "/" + path + ": " + status.message());
   };
   ChangeReader reader(catalog.cluster, file, key);
-  const Status status =
+  Status status =
       destination.read(path, [&](Bytes piece) { return named(reader.feed(piece, sink)); });
-  return status.ok() ? named(reader.finish(sink)) : status;
+  if (status.ok()) status = named(reader.finish(sink));
+  if (rules != nullptr) *rules = reader.rules();
+  return status;
 }
 
 Status mark_verified(Destination& destination, const Catalog& catalog, const Chain& chain) {

@@ -10,9 +10,9 @@ namespace kvstore::backup {
 Result<Contents> read_contents(Destination& destination);
 
 // Reads and checks one file.  Errors are those of ChangeReader, and name the file.  The delivered
-// changes are valid only if the call succeeds.
+// changes and *rules are valid only if the call succeeds.
 Status read_changes(Destination& destination, const Catalog& catalog, const ChangeFile& file,
-                    const seal::KeyPtr& key, ChangeSink sink);
+                    const seal::KeyPtr& key, ChangeSink sink, RuleChanges* rules = nullptr);
 
 // Records that the chain was verified.  Pruning keeps the newest verified chain.
 Status mark_verified(Destination& destination, const Catalog& catalog, const Chain& chain);

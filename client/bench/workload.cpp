@@ -36,7 +36,7 @@ uint64_t fresh_seed() {
 const char* name_of(client::Consistency consistency) {
   switch (consistency) {
     case client::Consistency::kLinearizable:
-      return "";
+      return "consistency=linearizable";
     case client::Consistency::kLease:
       return "consistency=lease";
     case client::Consistency::kStale:
@@ -154,7 +154,7 @@ void Workload::next(const std::string& host, Request* out) {
     case Operation::kGet:
       begin("GET");
       out->head.append("/").append(key);
-      if (!read_query_.empty()) out->head.append("?").append(read_query_);
+      out->head.append("?").append(read_query_);
       end("Accept: application/octet-stream\r\n");
       break;
     case Operation::kDelete: {
@@ -169,7 +169,7 @@ void Workload::next(const std::string& host, Request* out) {
       begin("GET");
       out->head.append("?start=").append(key);
       out->head.append("&limit=").append(std::to_string(config_.list_limit));
-      if (!read_query_.empty()) out->head.append("&").append(read_query_);
+      out->head.append("&").append(read_query_);
       end("");
       break;
   }

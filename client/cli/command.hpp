@@ -115,6 +115,7 @@ void add_level_commands(CLI::App& app, Options& options);
 void add_snapshot_commands(CLI::App& app, Options& options);
 void add_backup_commands(CLI::App& app, Options& options);
 void add_backup_restore_commands(CLI::App& backup, Options& options);
+void add_mirror_commands(CLI::App& app, Options& options);
 void add_auth_commands(CLI::App& app, Options& options);
 void add_user_commands(CLI::App& app, Options& options);
 void add_role_commands(CLI::App& app, Options& options);

@@ -1,4 +1,6 @@
 // cluster-status, health, member, transfer-leader, compact, metrics.
+#include <algorithm>
+
 #include <kvstore/sdk/text/json.hpp>
 
 #include "command.hpp"
@@ -25,7 +27,12 @@ std::string engine_of(const client::Member& member) {
 }
 
 void print_members(const client::ClusterStatus& status, Io& io) {
-  Table table({"NAME", "ROLE", "ADDRESS", "ENGINE", "STATE", "MATCH", "LAG", "HEALTH"});
+  const bool has_zones = std::ranges::any_of(
+      status.members, [](const client::Member& member) { return !member.zone.empty(); });
+  std::vector<std::string> titles{"NAME",  "ROLE",  "ADDRESS", "ENGINE",
+                                  "STATE", "MATCH", "LAG",     "HEALTH"};
+  if (has_zones) titles.emplace_back("ZONE");
+  Table table(std::move(titles));
   for (const client::Member& member : status.members) {
     const Cell health = !member.reported ? Cell{"-"}
                         : member.healthy ? Cell{"ok", Colour::kGood}
@@ -33,14 +40,17 @@ void print_members(const client::ClusterStatus& status, Io& io) {
     const std::string role = member.is_leader ? "leader" : escape(member.role);
     const bool has_state = !member.state.empty() && !member.is_leader;
     const bool has_log = member.reported && member.role != "host";
-    table.add({{escape(member.node_id), member.is_leader ? Colour::kStrong : Colour::kNone},
-               {role},
-               {escape(member.address)},
-               {escape(engine_of(member))},
-               {has_state ? escape(member.state) : "-"},
-               {has_log ? std::to_string(member.match_index) : "-"},
-               {has_log ? std::to_string(member.lag) : "-"},
-               health});
+    std::vector<Cell> row{
+        {escape(member.node_id), member.is_leader ? Colour::kStrong : Colour::kNone},
+        {role},
+        {escape(member.address)},
+        {escape(engine_of(member))},
+        {has_state ? escape(member.state) : "-"},
+        {has_log ? std::to_string(member.match_index) : "-"},
+        {has_log ? std::to_string(member.lag) : "-"},
+        health};
+    if (has_zones) row.push_back({member.zone.empty() ? "-" : escape(member.zone)});
+    table.add(std::move(row));
   }
   table.print(io.out, io.colours);
   for (const client::Member& member : status.members) {

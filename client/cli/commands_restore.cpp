@@ -76,7 +76,11 @@ Status restore_moment(const Options& options, const Backups& backups, Io& io) {
   if (!keys) return keys.status();
   warn_of_skipped(reader, io);
   const backup::BaseFile& base = reader.chain().base;
-  io.err << "Users, roles and service keys are those of " << backup::time_text(base.time_ms)
+  if (!reader.has_all_rules())
+    io.err << "Warning: the backup may lack changes of users, roles, service keys and quotas that "
+              "precede this moment.\n";
+  io.err << "Users, roles and service keys are those of "
+         << backup::time_text(reader.rules_time_ms())
          << ". Credentials that were revoked since then are valid again.\n";
   if (options.format == Format::kJson) {
     print_json({{"restored", true},
@@ -87,6 +91,8 @@ Status restore_moment(const Options& options, const Backups& backups, Io& io) {
                 {"keys", *keys ? Json(**keys) : Json()},
                 {"base_revision", base.revision},
                 {"changes", reader.changes()},
+                {"rules_complete", reader.has_all_rules()},
+                {"rules_time_ms", reader.rules_time_ms()},
                 {"new_revision", *revision}},
                io.out);
     return Status();

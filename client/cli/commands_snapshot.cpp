@@ -13,6 +13,8 @@
 #include "commands_backup.hpp"
 #include "display.hpp"
 #include "durable_output.hpp"
+#include "etcd/file.hpp"
+#include "etcd_snapshot.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
 #include "progress.hpp"
@@ -199,6 +201,8 @@ int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
 int run_snapshot_status(const Options& options, client::Client&, Io& io) {
   const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return fail_locally(options, io, key.status().message());
+  if (const auto source = etcd::find_file(options.file))
+    return show_etcd_file(options, *source, io);
   SnapshotFileReader reader;
   Progress progress(io, "snapshot status");
   if (Failure failed = read_file(options.file, *key, &progress, &reader)) {
@@ -238,6 +242,8 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
   }
   const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return fail_locally(options, io, key.status().message());
+  if (const auto source = etcd::find_file(options.file))
+    return restore_etcd_file(options, *source, *key, io);
   Progress progress(io, "snapshot restore");
   // Verify the whole file before copying it, so that an invalid file changes nothing.
   SnapshotFileReader first;
@@ -300,13 +306,17 @@ void add_snapshot_commands(CLI::App& app, Options& options) {
     require(options.file != "-" || options.format != Format::kJson,
             "--format json cannot be used when FILE is standard output");
   });
-  add_file(add_command(snapshot, options, "status", run_snapshot_status,
-                       "Verify a snapshot file and show a summary (offline)"),
-           "The snapshot file");
+  const auto add_source = [&](CLI::App& command) {
+    add_file(command, "The snapshot file, or a snapshot, database or data directory of etcd");
+    command.add_flag("--from-etcd", options.from_etcd,
+                     "With --key-file: accept a file of etcd, although it is not encrypted");
+  };
+  add_source(add_command(snapshot, options, "status", run_snapshot_status,
+                         "Verify a snapshot file and show a summary (offline)"));
   CLI::App& restore = add_command(snapshot, options, "restore", run_snapshot_restore,
                                   "Verify a snapshot file and prepare a data directory for "
                                   "kvstore-server --bootstrap (offline)");
-  add_file(restore, "The snapshot file");
+  add_source(restore);
   restore
       .add_option("--data-dir", options.data_dir,
                   "Data directory of the new cluster's first node; must be new or empty")
@@ -316,7 +326,7 @@ void add_snapshot_commands(CLI::App& app, Options& options) {
   CLI::Option* gap =
       add_number(restore, "--revision-gap", options.revision_gap,
                  "Advance the revision by N, to avoid reusing revisions that the old cluster "
-                 "created after the snapshot (default: 1000000000)");
+                 "created after the snapshot (default: 1000000000; for a file of etcd: 0)");
   restore
       .add_flag("--keep-revisions", options.keep_revisions,
                 "Continue from the snapshot's revision. Use only for a planned migration with no "

@@ -54,6 +54,12 @@ void add_program_options(CLI::App& app, Options& options) {
       ->envname("KVSTORE_KEYSPACE")
       ->check(check_keyspace_name)
       ->type_name("NAME");
+  add_choice(app, "--read-from", options.read_from,
+             {{"any", client::ReadFrom::kAny}, {"nearest", client::ReadFrom::kNearest}},
+             "Server for reads and watches: nearest prefers --zone, then the fastest");
+  app.add_option("--zone", options.zone, "Zone of this client, for --read-from nearest")
+      ->envname("KVSTORE_ZONE")
+      ->type_name("NAME");
   add_choice(app, "--protocol", options.protocol,
              {{"http", Protocol::kHttp}, {"grpc", Protocol::kGrpc}},
              "Protocol of the servers' addresses");
@@ -150,7 +156,9 @@ client::ClientOptions Options::client_options() const {
           .token = security.token,
           .user = security.password.empty() ? "" : security.user,
           .password = security.password,
-          .keyspace = keyspace};
+          .keyspace = keyspace,
+          .read_from = read_from,
+          .zone = zone};
 }
 
 std::string Options::title() const {
@@ -188,6 +196,7 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   add_level_commands(app, options);
   add_snapshot_commands(app, options);
   add_backup_commands(app, options);
+  add_mirror_commands(app, options);
   add_auth_commands(app, options);
   add_user_commands(app, options);
   add_role_commands(app, options);

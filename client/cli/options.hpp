@@ -85,6 +85,22 @@ struct KeyspaceOptions {
   bool waits = false, undoes = false;
 };
 
+// One cluster of a mirror.  Whatever is empty comes from the global options.
+struct MirrorSideOptions {
+  std::vector<std::string> servers;
+  bool is_etcd = false;
+  std::string keyspace;
+  SecurityOptions security;
+};
+
+struct MirrorOptions {
+  MirrorSideOptions from, to;
+  std::vector<std::string> prefixes;
+  std::string metrics_address;                               // empty: none
+  std::chrono::milliseconds wait = std::chrono::minutes(1);  // switch
+  bool detaches = false, is_confirmed = false;               // promote
+};
+
 struct Options {
   std::string command;  // such as "member add"
   Handler handler = nullptr;
@@ -92,6 +108,8 @@ struct Options {
   std::vector<std::string> servers = client::ClientOptions().servers;
   std::string cluster;   // expected cluster id; if empty, taken from the first response
   std::string keyspace;  // empty: that of the servers' port
+  client::ReadFrom read_from = client::ReadFrom::kAny;
+  std::string zone;
   std::chrono::milliseconds timeout{5000};
   Protocol protocol = Protocol::kHttp;
   Format format = Format::kTable;
@@ -103,6 +121,7 @@ struct Options {
   std::string data_dir;                  // restore: the first node's data directory
   std::string as_keyspace;               // restore: into a running cluster, under this name
   std::optional<uint64_t> revision_gap;  // restore; unset: the default
+  bool from_etcd = false;                // snapshot status, snapshot restore
   bool keep_revisions = false;           // snapshot restore
   std::string key_file;                  // snapshot, backup; empty: no encryption
   bool raw = false;
@@ -136,6 +155,7 @@ struct Options {
   CertOptions cert;
   BackupOptions backup;
   RestoreOptions restore;
+  MirrorOptions mirror;
   // Options for bench.  It also uses the servers, timeout and consistency above.
   bench::Config bench;
   bool preload = false;

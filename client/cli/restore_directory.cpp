@@ -53,6 +53,11 @@ class ReplayOutput {
     return buffer_.size() >= kReplayBufferBytes ? flush() : Status();
   }
 
+  Status add(const kv::SystemEvent& event) {
+    wire::append_replay_event(&buffer_, event);
+    return buffer_.size() >= kReplayBufferBytes ? flush() : Status();
+  }
+
   // Returns the checksum of the file's plaintext.
   Result<uint32_t> commit() {
     Status status = flush();
@@ -108,13 +113,21 @@ Status place_chain(restore::MomentReader* reader, const seal::KeyPtr& key,
   if (!copied) return copied.status();
   if (!changed.end()) *keys = count;
 
+  bool has_events = false;
+  const Status rules = reader->read_rules([&](const kv::SystemEvent& event) {
+    if (plan.drops_users && event.concerns(kv::auth::kPrefix)) return Status();
+    has_events = true;
+    return changes.add(event);
+  });
+  if (!rules.ok()) return rules;
+
   plan.fingerprint = *copied;
   plan.moment_revision = reader->revision();
   plan.moment_time_ms = reader->time_ms();
-  if (reader->changes() != 0) {
+  if (reader->changes() != 0 || has_events) {
     const Result<uint32_t> checksum = changes.commit();
     if (!checksum) return checksum.status();
-    plan.changes = {*checksum, reader->revision()};
+    plan.changes = {*checksum, reader->revision(), has_events};
   }
   if (Status s = write_plan(dir, plan); !s.ok()) return s;
   return output_status(base.commit(/*replace=*/true));
@@ -194,6 +207,7 @@ Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan) {
     document["moment"] = {{"revision", plan.moment_revision}, {"time_ms", plan.moment_time_ms}};
   const std::string changes = (dir / wire::kRestoreChangesName).string();
   if (plan.changes) {
+    if (plan.changes->has_events) document["format"] = wire::kRestorePlanEventsFormat;
     document["changes"] = {{"checksum", plan.changes->checksum},
                            {"last", plan.changes->last_revision}};
   } else if (::unlink(changes.c_str()) != 0 && errno != ENOENT) {
@@ -216,6 +230,26 @@ Result<std::optional<uint64_t>> place_moment(restore::MomentReader* reader, cons
   });
   if (!placed.ok()) return placed;
   return keys;
+}
+
+Status place_etcd_state(etcd::State* state, const seal::KeyPtr& key,
+                        const std::filesystem::path& dir, uint64_t revision, Io& io) {
+  if (Status s = make_directories(dir); !s.ok()) return s;
+  DurableOutput file = restore_output(dir, wire::kRestoreFileName);
+  if (Status s = output_status(file.open()); !s.ok()) return s;
+  std::optional<seal::FileWriter> encrypter;
+  if (key) encrypter.emplace(key);
+  Progress progress(io, "snapshot restore");
+  progress.set_total(0, "bytes");
+  uint64_t bytes = 0;
+  const Result<uint32_t> fingerprint = state->write_snapshot_file([&](Bytes piece) {
+    progress.update(bytes += piece.size());
+    return output_status(file.write(encrypter ? encrypter->feed(piece) : piece));
+  });
+  Status status = fingerprint.status();
+  if (status.ok() && encrypter) status = output_status(file.write(encrypter->finish()));
+  if (status.ok()) status = write_plan(dir, {*fingerprint, revision});
+  return status.ok() ? output_status(file.commit(/*replace=*/true)) : status;
 }
 
 }  // namespace kvstore::cli

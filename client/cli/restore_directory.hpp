@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "base/status.hpp"
+#include "etcd/state.hpp"
 #include "options.hpp"
 #include "restore/moment.hpp"
 
@@ -33,6 +34,7 @@ struct RestorePlan {
   struct Changes {
     uint32_t checksum = 0;
     uint64_t last_revision = 0;
+    bool has_events = false;
   };
   std::optional<Changes> changes = {};
   bool if_new = false;  // the node may join an existing cluster instead
@@ -51,5 +53,9 @@ Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan);
 Result<std::optional<uint64_t>> place_moment(restore::MomentReader* reader, const seal::KeyPtr& key,
                                              const std::filesystem::path& dir, RestorePlan plan,
                                              Io& io);
+
+// Writes all files for a cluster that starts at `revision`.  Encrypts them if `key` is set.
+Status place_etcd_state(etcd::State* state, const seal::KeyPtr& key,
+                        const std::filesystem::path& dir, uint64_t revision, Io& io);
 
 }  // namespace kvstore::cli

@@ -21,7 +21,12 @@ bool reader_has_ended(const Io& io) {
 }
 
 // The server's message cannot name the flags of this program.
-const char* advice_for(const std::string& code) {
+const char* advice_for(const Options& options, const client::Error& error) {
+  const std::string& code = error.code;
+  if (options.command.starts_with("mirror ") &&
+      (error.kind == client::ErrorKind::kUnauthenticated || code == "tls_required" ||
+       error.message.find("--tls") != std::string::npos))
+    return "Each side has its own options for TLS and users, such as --from-user and --to-tls.\n";
   if (code == "unauthenticated") {
     return "Pass --user, --token-file, or --tls with the certificate of an existing user.\n";
   }
@@ -50,7 +55,7 @@ int fail(const Options& options, Io& io, const client::Error& error) {
     print_json({{"error", std::move(document)}}, io.out);
   }
   io.err << "kvstore-client: " << escape(options.title()) << ": " << escape(error.message) << '\n'
-         << advice_for(error.code);
+         << advice_for(options, error);
   if (error.kind == client::ErrorKind::kUnauthenticated && !options.keyspace.empty() &&
       options.keyspace != "default")
     io.err << "The keyspace '" << options.keyspace

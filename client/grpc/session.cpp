@@ -2,6 +2,7 @@
 
 #include <cstring>
 #include <new>
+#include <vector>
 
 #include <kvstore/sdk/text/ascii.hpp>
 #include <kvstore/sdk/text/base64.hpp>
@@ -16,7 +17,6 @@ namespace {
 
 // A message is preceded by a compression flag and its length.
 constexpr size_t kPrefixBytes = 5;
-constexpr int32_t kWindowBytes = 4 << 20;
 
 std::string_view as_text(const uint8_t* data, size_t bytes) {
   return {reinterpret_cast<const char*>(data), bytes};
@@ -60,7 +60,10 @@ struct GrpcSession::Callbacks {
   static int on_data(nghttp2_session*, uint8_t, int32_t, const uint8_t* data, size_t bytes,
                      void* user) {
     std::string& input = call_of(user).input;
-    if (input.size() + bytes > kMessageBytesMax) return NGHTTP2_ERR_CALLBACK_FAILURE;
+    if (input.size() + bytes > static_cast<GrpcSession*>(user)->limits_.message_bytes_max) {
+      call_of(user).outcome.is_too_large = true;
+      return NGHTTP2_ERR_CALLBACK_FAILURE;
+    }
     input.append(as_text(data, bytes));
     return 0;
   }
@@ -83,8 +86,8 @@ struct GrpcSession::Callbacks {
   }
 };
 
-GrpcSession::GrpcSession(std::string authority, bool has_tls)
-    : authority_(std::move(authority)), scheme_(has_tls ? "https" : "http") {
+GrpcSession::GrpcSession(std::string authority, bool has_tls, GrpcLimits limits)
+    : authority_(std::move(authority)), scheme_(has_tls ? "https" : "http"), limits_(limits) {
   nghttp2_session_callbacks* callbacks = nullptr;
   if (nghttp2_session_callbacks_new(&callbacks) != 0) throw std::bad_alloc();
   nghttp2_session_callbacks_set_on_header_callback(callbacks, Callbacks::on_header);
@@ -94,10 +97,11 @@ GrpcSession::GrpcSession(std::string authority, bool has_tls)
   const int error = nghttp2_session_client_new(&session_, callbacks, this);
   nghttp2_session_callbacks_del(callbacks);
   if (error != 0) throw std::bad_alloc();
-  const nghttp2_settings_entry settings[] = {{NGHTTP2_SETTINGS_ENABLE_PUSH, 0},
-                                             {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, kWindowBytes}};
+  const nghttp2_settings_entry settings[] = {
+      {NGHTTP2_SETTINGS_ENABLE_PUSH, 0},
+      {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, static_cast<uint32_t>(limits.window_bytes)}};
   nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, settings, std::size(settings));
-  nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0, kWindowBytes);
+  nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0, limits.window_bytes);
 }
 
 GrpcSession::~GrpcSession() {
@@ -109,19 +113,25 @@ bool GrpcSession::can_start() const {
 }
 
 void GrpcSession::start(std::string_view method, std::string_view authorization) {
-  const std::string path = std::string("/kvstore.v1.KvStore/").append(method);
-  const nghttp2_nv fields[] = {header_field(":method", "POST"),
-                               header_field(":scheme", scheme_),
-                               header_field(":authority", authority_),
-                               header_field(":path", path),
-                               header_field("content-type", "application/grpc"),
-                               header_field("te", "trailers"),
-                               header_field("authorization", authorization)};
-  const size_t count = std::size(fields) - (authorization.empty() ? 1 : 0);
+  start_path(std::string("/kvstore.v1.KvStore/").append(method),
+             {{"authorization", authorization}});
+}
+
+void GrpcSession::start_path(std::string_view path, Metadata metadata) {
+  std::vector<nghttp2_nv> fields = {header_field(":method", "POST"),
+                                    header_field(":scheme", scheme_),
+                                    header_field(":authority", authority_),
+                                    header_field(":path", path),
+                                    header_field("content-type", "application/grpc"),
+                                    header_field("te", "trailers")};
+  for (const auto& [name, value] : metadata) {
+    if (!value.empty()) fields.push_back(header_field(name, value));
+  }
   const nghttp2_data_provider body{{}, Callbacks::on_read};
   call_ = CallState();
   call_.is_complete = false;
-  call_.stream = nghttp2_submit_request(session_, nullptr, fields, count, &body, nullptr);
+  call_.stream =
+      nghttp2_submit_request(session_, nullptr, fields.data(), fields.size(), &body, nullptr);
   call_.outcome.has_ended = call_.outcome.was_refused = call_.stream < 0;
 }
 

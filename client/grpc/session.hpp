@@ -6,27 +6,33 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 struct nghttp2_session;
 
 namespace kvstore::client {
 
+struct GrpcLimits {
+  size_t message_bytes_max = 16 << 20;  // larger than any response of KvStore
+  int32_t window_bytes = 4 << 20;
+};
+
 class GrpcSession {
  public:
-  // Larger than any response of the service.
-  static constexpr size_t kMessageBytesMax = 16 << 20;
+  using Metadata = std::initializer_list<std::pair<std::string_view, std::string_view>>;
 
   // The server's response to the current call, without its messages.
   struct Outcome {
     bool has_ended = false;
     bool was_refused = false;        // the server guarantees that it did not start the call
+    bool is_too_large = false;       // feed() failed because of message_bytes_max
     std::optional<uint32_t> status;  // `grpc-status`; absent if the stream was reset
     std::string message;             // `grpc-message`, decoded
     std::string details;             // `grpc-status-details-bin`, decoded
   };
 
   // `authority` is "host:port".
-  GrpcSession(std::string authority, bool has_tls);
+  GrpcSession(std::string authority, bool has_tls, GrpcLimits limits = {});
   GrpcSession(const GrpcSession&) = delete;
   ~GrpcSession();
 
@@ -37,6 +43,8 @@ class GrpcSession {
 
   // Starts a call of a method of KvStore, such as "Put".  `authorization` may be empty.
   void start(std::string_view method, std::string_view authorization);
+  // Starts a call of any service.  Omits metadata whose value is empty.
+  void start_path(std::string_view path, Metadata metadata);
   // Returns true if the request is incomplete and its previous message has been taken.
   bool wants_message() const { return !call_.is_complete && call_.unsent.empty(); }
   // Queues an encoded message.  Requires wants_message().
@@ -66,6 +74,7 @@ class GrpcSession {
 
   const std::string authority_;
   const std::string_view scheme_;
+  const GrpcLimits limits_;
   nghttp2_session* session_ = nullptr;
   bool is_established_ = false;
   CallState call_;

@@ -4,6 +4,8 @@
 #include <thread>
 #include <utility>
 
+#include "nearest.hpp"
+
 namespace kvstore::client {
 namespace {
 
@@ -54,6 +56,7 @@ struct Caller::Progress {
   bool any_other_cluster = false;
   int hops = 0;
   std::vector<size_t> redirects;    // of the last attempt, as indexes of connections
+  std::vector<size_t> nearest;      // the order for ReadFrom::kNearest; otherwise empty
   uint64_t revision = 0;            // the latest revision known before the first attempt
   std::optional<Error> last_error;  // from the last server that responded
   std::vector<std::pair<std::string, std::string>>
@@ -77,7 +80,9 @@ Result<Response> Caller::run(const Call& call) {
     progress.unknown = Error{ErrorKind::kUnknownOutcome, "retry_failed",
                              "outcome unknown: an earlier call may have executed the write"};
   }
+  const size_t previous = current_;
   Result<Response> result = run_attempts(call, progress);
+  if (!progress.nearest.empty()) current_ = previous;  // other calls keep their server
   const RequestId request =
       call.has_request_id() ? RequestId(call.request_id.id, progress.revision) : RequestId();
   if (result) {
@@ -116,9 +121,12 @@ Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
   if (progress.deadline <= now) {
     return Error{ErrorKind::kUnreachable, "timeout", "the deadline has passed: nothing was sent"};
   }
+  if (call.reads_keys && shared_.nearest)
+    progress.nearest = shared_.nearest->order(progress.deadline - now, limits_);
   for (bool first = true;; first = false) {
     // The backoff sleep may have overrun the deadline.
     if (!first && Clock::now() >= progress.deadline) return timeout_error(call, progress);
+    if (!progress.nearest.empty()) current_ = progress.nearest.front();
     progress.servers_left = connections_.size();
     progress.any_connected = false;
     progress.any_other_cluster = false;
@@ -146,6 +154,7 @@ Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
 
 // A round tries each server once, so that redirects to a dead one cannot hide the others.
 void Caller::choose_next_server(Progress& progress) {
+  if (!progress.nearest.empty() && !is_cancelled()) shared_.nearest->demote(current_);
   std::vector<size_t> untried;
   const auto add = [&](size_t index) {
     const std::string url = connections_[index].endpoint().url();
@@ -157,6 +166,7 @@ void Caller::choose_next_server(Progress& progress) {
   std::ranges::for_each(std::exchange(progress.redirects, {}), add);
   // A redirect takes no share of the time, so that its target cannot use more than its sender.
   const size_t shares_min = untried.empty() ? 0 : progress.servers_left;
+  std::ranges::for_each(progress.nearest, add);
   for (size_t step = 1; step < connections_.size(); ++step)
     add((current_ + step) % connections_.size());
   progress.servers_left = std::max(untried.size(), shares_min);

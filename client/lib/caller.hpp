@@ -19,7 +19,8 @@ namespace kvstore::client {
 struct Call {
   HttpRequest request;
   bool is_write = false;
-  RequestId request_id;  // if set, the write takes effect only once across retries
+  bool reads_keys = false;  // ClientOptions::read_from applies
+  RequestId request_id;     // if set, the write takes effect only once across retries
   // For a write with an id: returns true if a successful response is partial and should be retried.
   // If the retries fail, the partial response is returned.
   std::function<bool(const HttpResponse&)> is_incomplete;

@@ -138,7 +138,7 @@ Result<PutResult> Client::put(std::string_view key, std::string_view value,
 
 Result<GetResult> Client::get(std::string_view key, const ReadOptions& options) {
   if (key.empty()) return invalid_argument("the key is empty");
-  Call call = read_call(with_query(key_target(key), read_query(options)));
+  Call call = key_read_call(key_target(key), read_query(options));
   call.request.headers.emplace_back("Accept", "application/json");
   auto response = impl_->run(call);
   if (!response) return response.error();
@@ -150,7 +150,7 @@ Result<GetResult> Client::get(std::string_view key, const ReadOptions& options) 
 Result<GetResult> Client::get(std::string_view key, const ReadOptions& options,
                               const ValueSink& sink) {
   if (key.empty()) return invalid_argument("the key is empty");
-  Call call = read_call(with_query(key_target(key), read_query(options)));
+  Call call = key_read_call(key_target(key), read_query(options));
   call.request.headers.emplace_back("Accept", "application/octet-stream");
   call.request.sink = sink;
   call.request.on_size = options.on_size;
@@ -184,7 +184,7 @@ Result<ListResult> Client::list(const ListOptions& options, const ItemSink& sink
     const uint64_t left = options.limit == 0 ? kPageItems : options.limit - result.count;
     std::string query = list_query(options, std::min(left, kPageItems));
     if (!cursor.empty()) query += "&cursor=" + percent_encode(cursor);
-    auto response = impl_->run(read_call(with_query(kApi + "/kv", std::move(query))));
+    auto response = impl_->run(key_read_call(kApi + "/kv", std::move(query)));
     if (!response) return response.error();
     auto page = parse_page(response->http.body);
     if (!page) return malformed(*response, "list of keys");
@@ -270,7 +270,7 @@ Result<LeaseList> Client::list_leases() {
 
 Result<ListResult> Client::stream(const ListOptions& options, const ItemSink& sink) {
   ItemLines lines(&sink);
-  Call call = read_call(with_query(kApi + "/kv", list_query(options, options.limit)));
+  Call call = key_read_call(kApi + "/kv", list_query(options, options.limit));
   call.request.headers.emplace_back("Accept", "application/x-ndjson");
   call.request.progress_extends = true;
   bool again = false;

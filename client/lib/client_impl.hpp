@@ -12,6 +12,7 @@
 
 #include "caller.hpp"
 #include "json.hpp"
+#include "nearest.hpp"
 #include "request_id.hpp"
 #include "watcher.hpp"
 
@@ -34,6 +35,8 @@ inline Error malformed(const Response& response, const std::string& what) {
 
 inline std::string read_query(const ReadOptions& options) {
   std::string query;
+  // The server's default_consistency may be weaker.
+  if (options.consistency == Consistency::kLinearizable) query += "&consistency=linearizable";
   if (options.consistency == Consistency::kLease) query += "&consistency=lease";
   if (options.consistency == Consistency::kStale) query += "&consistency=stale";
   if (options.max_staleness) {
@@ -56,6 +59,12 @@ inline Call read_call(std::string target, std::string method = "GET") {
   Call call;
   call.request.method = std::move(method);
   call.request.target = std::move(target);
+  return call;
+}
+
+inline Call key_read_call(const std::string& path, std::string query) {
+  Call call = read_call(with_query(path, std::move(query)));
+  call.reads_keys = true;
   return call;
 }
 
@@ -87,7 +96,12 @@ class Client::Impl {
   }
   // A watch uses its own connections, separate from those of other calls.
   Result<WatchEnd> watch(const WatchOptions& options, const ChangeSink& sink) {
-    return Watcher(transport_, servers_, shared_, timeout_, limits_, options, sink).run();
+    std::vector<Endpoint> servers = servers_;
+    if (shared_.nearest) {
+      std::ranges::transform(shared_.nearest->order(timeout_, limits_), servers.begin(),
+                             [this](size_t index) { return servers_[index]; });
+    }
+    return Watcher(transport_, std::move(servers), shared_, timeout_, limits_, options, sink).run();
   }
 
   Credentials* credentials() { return shared_.credentials.get(); }

@@ -1,10 +1,11 @@
-// Client calls that download or trigger a snapshot.
+// Client calls that copy a whole store: snapshots and mirrors.
 #include <algorithm>
 #include <utility>
 
 #include <kvstore/sdk/text/json.hpp>
 
 #include "client_impl.hpp"
+#include "percent.hpp"
 
 namespace kvstore::client {
 namespace {
@@ -34,6 +35,15 @@ Result<ResponseInfo> Client::save_snapshot(const ReadOptions& options, const Val
                  response->info.server + ": the snapshot is truncated"};
   }
   return response->info;
+}
+
+Result<std::string> Client::mirror_json(const std::string& verb, std::string_view document) {
+  Call call = verb.empty() ? read_call(kApi + "/mirror")
+                           : read_call(kApi + "/mirror/" + percent_encode(verb), "POST");
+  call.request.progress_extends = true;
+  auto response = verb.empty() ? impl_->run(call) : impl_->run_text(call, document);
+  if (!response) return response.error();
+  return std::move(response->http.body);
 }
 
 Result<TakenSnapshot> Client::take_snapshot() {

@@ -29,6 +29,7 @@ Member member_of(const Json& object) {
   member.address = get_string(object, "address");
   member.role = get_string(object, "role");
   member.state = get_string(object, "state");
+  member.zone = get_string(object, "zone");
   member.is_leader = get_bool(object, "is_leader");
   member.reported = find_field(object, "healthy") != nullptr;
   member.healthy = get_bool(object, "healthy");

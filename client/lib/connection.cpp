@@ -9,6 +9,7 @@
 
 #include "credentials.hpp"
 #include "http.hpp"
+#include "nearest.hpp"
 #include "poco_support.hpp"
 #include "response.hpp"
 #include "tls_socket.hpp"
@@ -42,8 +43,13 @@ Result<SharedState> SharedState::create(const ClientOptions& options) {
   if (!tls) return tls.error();
   auto credentials = Credentials::create(options);
   if (!credentials) return credentials.error();
-  return SharedState{std::make_shared<ClusterPin>(options.cluster), *tls, *credentials,
+  SharedState shared{std::make_shared<ClusterPin>(options.cluster), *tls, *credentials,
                      options.keyspace};
+  if (options.read_from == ReadFrom::kAny) return shared;
+  auto nearest = NearestServers::create(options, *tls);
+  if (!nearest) return nearest.error();
+  shared.nearest = *nearest;
+  return shared;
 }
 
 ConnectionList::ConnectionList(Transport transport, std::vector<Endpoint> servers,

@@ -81,6 +81,8 @@ struct Exchange {
   std::string message;    // otherwise a readable reason, such as "connection refused"
 };
 
+class NearestServers;
+
 // Common to all connections of a client, or of a pool of clients.
 struct SharedState {
   // Errors: kInvalidArgument.
@@ -90,6 +92,7 @@ struct SharedState {
   std::shared_ptr<TlsContext> tls{};
   std::shared_ptr<Credentials> credentials{};  // null: none
   std::string keyspace{};                      // see ClientOptions
+  std::shared_ptr<NearestServers> nearest{};   // null: ReadFrom::kAny
 };
 
 // Reports how far each exchange got before it failed.  Requests and responses have the form of the
@@ -123,6 +126,8 @@ class Connection {
   ssize_t send(std::string_view bytes);
   // Returns true if receive() may have data although the socket is not readable.
   bool has_pending() const { return tls_ && tls_->has_pending(); }
+  // Returns true if the open connection may carry a credential.
+  bool is_private() const { return is_private_; }
 
   const SharedState shared_;
 

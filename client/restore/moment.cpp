@@ -66,7 +66,7 @@ MomentReader::MomentReader(backup::Destination* destination, backup::Catalog cat
       key_(std::move(key)),
       moment_(moment) {
   // Fix it now, so that a damaged or missing file cannot silently select an older state.
-  if (!moment_.time_ms && !moment_.revision) moment_.revision = newest_revision(catalog_);
+  if (is_newest_) moment_.revision = newest_revision(catalog_);
 }
 
 Status MomentReader::choose(FunctionRef<Status()> attempt) {
@@ -81,7 +81,7 @@ Status MomentReader::choose(FunctionRef<Status()> attempt) {
       message += has_no_base ? "there is no other base" : chain.status().message();
       return {Code::kNotFound, message};
     }
-    chain_ = std::move(*chain);
+    chain_ = is_newest_ ? catalog_.chain_of(chain->base) : std::move(*chain);
     const size_t skipped_before = skipped_.size();
     const Status status = attempt();
     if (skipped_.size() == skipped_before) return status;
@@ -94,31 +94,53 @@ bool MomentReader::is_after_moment(const backup::Change& change) const {
   return change.revision != revision_ && change.time_ms > *moment_.time_ms;
 }
 
+bool MomentReader::is_after_moment(const kv::SystemEvent& event) const {
+  if (event.revision < revision_) return false;
+  if (event.revision > last_revision_) return true;
+  return moment_.time_ms ? event.time_ms > *moment_.time_ms : !is_newest_;
+}
+
+Status MomentReader::read_file(const backup::ChangeFile& file, backup::ChangeSink sink,
+                               backup::RuleChanges* rules) {
+  Status delivered;
+  const auto take = [&](const backup::Change& change) { return delivered = sink(change); };
+  Status read = backup::read_changes(destination_, catalog_, file, key_, take, rules);
+  if (!delivered.ok()) return delivered;
+  // A file with only rules may be older than its base, and so have an earlier key.
+  const bool has_other_key = read.code() == Code::kInvalid && file.has_only_rules();
+  if (read.code() == Code::kCorrupt || read.code() == Code::kNotFound || has_other_key) {
+    skipped_.push_back(read.message());
+    if (file.has_only_rules() && file.last == chain_.last_revision()) lacks_last_rules_ = true;
+    std::erase_if(catalog_.changes, [&](const auto& one) { return one.name() == file.name(); });
+  }
+  return read;
+}
+
 Status MomentReader::read_changes(backup::ChangeSink sink) {
   revision_ = chain_.base.revision;
   time_ms_ = chain_.base.time_ms;
   changes_ = 0;
+  last_revision_ = chain_.last_revision();
+  file_rules_.clear();
   uint64_t done = revision_;
   bool has_ended = false;
   for (const backup::ChangeFile& file : chain_.changes) {
-    if (has_ended || (moment_.revision && done >= *moment_.revision)) break;
-    Status delivered;
+    if (has_ended || (!is_newest_ && moment_.revision && done >= *moment_.revision)) break;
     const auto take = [&](const backup::Change& change) {
       if (change.revision <= done) return Status();
       has_ended = has_ended || is_after_moment(change);
+      if (has_ended) last_revision_ = std::min(last_revision_, change.revision - 1);
       if (has_ended) return Status();  // the hash at the end of the file must still be checked
       revision_ = change.revision;
       time_ms_ = change.time_ms;
       changes_++;
-      return delivered = sink(change);
+      return sink(change);
     };
-    const Status read = backup::read_changes(destination_, catalog_, file, key_, take);
-    if (!delivered.ok()) return delivered;
-    if (read.code() == Code::kCorrupt || read.code() == Code::kNotFound) {
-      skipped_.push_back(read.message());
-      std::erase_if(catalog_.changes, [&](const auto& one) { return one.name() == file.name(); });
-    }
-    if (!read.ok()) return read;
+    backup::RuleChanges rules;
+    if (Status s = read_file(file, take, &rules); !s.ok()) return s;
+    file_rules_.push_back({file,
+                           {rules.begin, rules.end, rules.revision},
+                           rules.events.empty() ? 0 : rules.events.back().end});
     done = file.last;
   }
   revision_ = moment_.revision.value_or(revision_);
@@ -127,16 +149,50 @@ Status MomentReader::read_changes(backup::ChangeSink sink) {
 
 Result<uint32_t> MomentReader::read_base(backup::ByteSink stored, PairSink pairs) {
   Status delivered;
+  base_events_ = {};
   Result<uint32_t> read = restore::read_base(
       destination_, catalog_, chain_.base, key_,
       [&](Bytes piece) { return delivered = stored(piece); },
-      [&](const wire::SnapshotPair& pair) { return delivered = pairs(pair); });
+      [&](const wire::SnapshotPair& pair) {
+        base_events_.add(pair);
+        return delivered = pairs(pair);
+      });
   if (!delivered.ok()) return delivered;
   // An older base has older access rules, so a failure that may pass must not select it.
   if (read || read.status().code() == Code::kIo) return read;
   skipped_.push_back(read.status().message());
   std::erase_if(catalog_.bases, [&](const auto& one) { return one.name() == chain_.base.name(); });
   return read;
+}
+
+Status MomentReader::read_rules(EventSink sink) {
+  std::optional<uint64_t> offset = base_events_.end();
+  rules_time_ms_ = chain_.base.time_ms;
+  has_all_rules_ = true;
+  for (const auto& [file, bounds, events_end] : file_rules_) {
+    // If a file lacks events, a later one may still have them.
+    const bool continues = offset && bounds.begin <= *offset;
+    has_all_rules_ = continues && bounds.revision >= file.last;
+    if (!continues) continue;
+    backup::RuleChanges rules;
+    const auto skip = [](const backup::Change&) { return Status(); };
+    if (Status s = events_end > *offset ? read_file(file, skip, &rules) : Status(); !s.ok())
+      return s;
+    for (const kv::SystemEvent& event : rules.events) {
+      if (event.end <= *offset) continue;
+      if (is_after_moment(event)) {
+        has_all_rules_ = true;
+        return Status();
+      }
+      if (Status s = sink(event); !s.ok()) return s;
+      rules_time_ms_ = std::max(rules_time_ms_, event.time_ms);
+      time_ms_ = std::max(time_ms_, event.time_ms);
+    }
+    offset = std::max(*offset, bounds.end);
+  }
+  // After the last file, a later base proves only that the keys did not change.
+  if (lacks_last_rules_ || moment_.time_ms > chain_.last_time_ms()) has_all_rules_ = false;
+  return Status();
 }
 
 }  // namespace kvstore::restore

@@ -15,7 +15,8 @@ namespace kvstore::restore {
 // The highest revision that any file of the catalog covers.
 uint64_t newest_revision(const backup::Catalog& catalog);
 
-// Set at most one field.  With neither, the moment is newest_revision().
+// Set at most one field.  With neither, the moment is newest_revision(), with all changes of the
+// rules that follow it.
 struct Moment {
   std::optional<uint64_t> revision;
   // The state begins with the newest intact base that is not later than this time.  It ends before
@@ -24,6 +25,7 @@ struct Moment {
 };
 
 using PairSink = FunctionRef<Status(const wire::SnapshotPair& pair)>;
+using EventSink = FunctionRef<Status(const kv::SystemEvent& event)>;
 
 // Reads and checks one base.  `stored` receives the bytes of the file, and `pairs` its content.
 // Returns its fingerprint.  Errors name the file.
@@ -47,6 +49,9 @@ class MomentReader {
   // Delivers the changes between the base and the moment.  They are valid only if it succeeds.
   Status read_changes(backup::ChangeSink sink);
   Result<uint32_t> read_base(backup::ByteSink stored, PairSink pairs);
+  // Call it after both.  Delivers the changes of access rules and namespaces between the base and
+  // the moment, but none after one that may be missing.
+  Status read_rules(EventSink sink);
 
   const backup::Chain& chain() const { return chain_; }
   // The errors of the files that were skipped.
@@ -55,17 +60,40 @@ class MomentReader {
   uint64_t revision() const { return revision_; }
   uint64_t time_ms() const { return time_ms_; }
   uint64_t changes() const { return changes_; }
+  // These are set by read_rules(), which also counts its events for time_ms().  The time is the
+  // latest at which the cluster is known to have had the resulting rules.
+  bool has_all_rules() const { return has_all_rules_; }
+  uint64_t rules_time_ms() const { return has_all_rules_ ? time_ms_ : rules_time_ms_; }
 
  private:
+  // The rules of a file that read_changes() has read.  To bound the memory, its events are read
+  // again if they are needed.
+  struct FileRules {
+    backup::ChangeFile file;
+    backup::RuleChanges bounds;  // without events
+    uint64_t events_end = 0;     // of its last event; 0: it has none
+  };
+
   bool is_after_moment(const backup::Change& change) const;
+  bool is_after_moment(const kv::SystemEvent& event) const;
+  // Skips the file in later attempts if it is unusable.
+  Status read_file(const backup::ChangeFile& file, backup::ChangeSink sink,
+                   backup::RuleChanges* rules);
 
   backup::Destination& destination_;
   backup::Catalog catalog_;  // without the skipped files
   const seal::KeyPtr key_;
   Moment moment_;
+  const bool is_newest_ = !moment_.time_ms && !moment_.revision;
   backup::Chain chain_;
   std::vector<std::string> skipped_;
   uint64_t revision_ = 0, time_ms_ = 0, changes_ = 0;
+  uint64_t last_revision_ = 0;  // like revision_, but includes revisions without recorded changes
+  std::vector<FileRules> file_rules_;
+  backup::BaseEvents base_events_;
+  bool lacks_last_rules_ = false;  // a skipped file had rules that no later revision follows
+  bool has_all_rules_ = false;
+  uint64_t rules_time_ms_ = 0;
 };
 
 }  // namespace kvstore::restore

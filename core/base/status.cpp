@@ -114,6 +114,14 @@ std::string_view reason_json(Reason reason) {
       return R"({"code":"keyspace_exists"})";
     case Reason::kHostsKeyspaces:
       return R"({"code":"hosts_keyspaces"})";
+    case Reason::kStandby:
+      return R"({"code":"standby"})";
+    case Reason::kMirrorChanged:
+      return R"({"code":"mirror_changed"})";
+    case Reason::kMirrorDiverged:
+      return R"({"code":"mirror_diverged"})";
+    case Reason::kMirrorRunning:
+      return R"({"code":"mirror_running"})";
     case Reason::kNone:
     case Reason::kTooManyLeases:
     case Reason::kMarkedDamaged:

@@ -81,6 +81,10 @@ enum class Reason : uint8_t {
   kNamespaceNotFound = 30,   // NOT_FOUND
   kKeyspaceExists = 31,      // CONFLICT
   kHostsKeyspaces = 32,      // CONFLICT: the node to remove still has replicas
+  kStandby = 33,             // UNSUPPORTED: a write to a store that is not a primary
+  kMirrorChanged = 34,       // CONFLICT: a mirror's step was made for another role or position
+  kMirrorDiverged = 35,      // CONFLICT: a standby has other data than its source
+  kMirrorRunning = 36,       // CONFLICT: a standby has another mirror
 };
 
 // Returns the document that reports a reason to API plugins, such as {"code":"too_stale"}.  It is

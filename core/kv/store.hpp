@@ -51,6 +51,10 @@ struct Head {
 using HeadScanSink = std::function<bool(Bytes key, const Head& head)>;
 using GetHeadsSink = std::function<void(size_t i, bool found, const Head& head)>;
 
+using PairSink = std::function<Status(uint32_t table, Bytes key, Bytes value)>;
+// Passes each pair once, and stops at the first error.
+using PairSource = std::function<Status(const PairSink& sink)>;
+
 // An iterator over the pairs of one table.  Must not outlive its view.
 class Cursor {
  public:
@@ -95,6 +99,8 @@ class Store {
   }
   // Atomic; visible to every view opened after it returned.
   virtual Status write(std::span<const WriteOp> ops, const AppliedMark& applied) = 0;
+  // Atomically and durably replaces all tables and the mark.  An error of `pairs` changes nothing.
+  virtual Status replace_all(const PairSource& pairs, const AppliedMark& applied) = 0;
   virtual Result<std::unique_ptr<View>> open_view() = 0;
 };
 

@@ -35,7 +35,7 @@ struct ChangePosition {
 // The feature level of a new cluster.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
 // The highest feature level that this build supports.
-inline constexpr uint32_t kFeatureLevelMax = 10;
+inline constexpr uint32_t kFeatureLevelMax = 11;
 // The feature level that added what etcd's API needs.  README.md lists the changes.
 inline constexpr uint32_t kEtcdLevel = 5;
 // The feature level that added access control.
@@ -48,6 +48,8 @@ inline constexpr uint32_t kSharesLevel = 8;
 inline constexpr uint32_t kValueFilesLevel = 9;
 // The feature level that adds keyspaces.
 inline constexpr uint32_t kKeyspacesLevel = 10;
+// The feature level that adds standbys, and the events that their feed needs.
+inline constexpr uint32_t kMirrorLevel = 11;
 
 // The time and the author of a change.  It is only information: no outcome may depend on it.
 struct Origin {
@@ -333,6 +335,10 @@ struct BumpRevision {
 inline constexpr uint32_t kBumpRevisionLevel = kFeatureLevelMin + 1;
 // Leaves an equal number of revisions for later writes; see private_lease_id().
 inline constexpr uint64_t kBumpRevisionMax = uint64_t{1} << 46;
+inline constexpr uint64_t kRevisionMax = 2 * kBumpRevisionMax - 1;
+// Larger than the number of revisions that a cluster creates between its last copy and its loss.
+// Clients may have seen those revisions, so its successor must not reuse them.
+inline constexpr uint64_t kRevisionGap = 1'000'000'000;
 
 // Maximum number of namespaces, and the longest prefix of one.
 inline constexpr uint64_t kNamespacesMax = 1'000;
@@ -373,9 +379,16 @@ struct StoreQuota {
   bool operator==(const StoreQuota&) const = default;
 };
 
+// A step of a mirror (mirror/steps.hpp).  Needs kMirrorLevel.
+struct MirrorCommand {
+  std::string step;            // encoded
+  std::string session_secret;  // random, in case the step brings the store's first access rules
+  bool operator==(const MirrorCommand&) const = default;
+};
+
 using Command = std::variant<Txn, UploadPart, UploadAbort, SweepUploads, Checkpoint, Compact,
                              LeaseGrant, LeaseEnd, RaiseLevel, BumpRevision, auth::Change,
-                             NamespaceChange, CatalogChange, StoreQuota>;
+                             NamespaceChange, CatalogChange, StoreQuota, MirrorCommand>;
 
 struct OpResult {
   Op::Kind kind = Op::Kind::kPut;

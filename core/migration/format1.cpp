@@ -80,22 +80,6 @@ Result<OldChange> decode_old_change(Bytes bytes) {
   return OldChange{key, (flags & kOldHadBefore) != 0, (flags & kOldHasAfter) != 0};
 }
 
-// Returns the links of a version whose predecessors are compacted. No search follows them, so each
-// names the earliest revision that its version can have had.
-std::string unreachable_links(const kv::Record& version) {
-  std::string links;
-  kv::Record linked;
-  linked.create_revision = version.create_revision;
-  linked.version = std::bit_floor(version.version);
-  while (linked.version != version.version) {
-    linked.mod_revision = linked.create_revision + linked.version - 1;
-    linked.links = links;
-    links = kv::links_after(linked);
-    linked.version |= std::bit_floor(version.version - linked.version);
-  }
-  return links;
-}
-
 Status for_each_pair(kv::View& view, uint32_t table, FunctionRef<Status(Bytes, Bytes)> visit) {
   kv::ScanOptions all;
   all.table = table;
@@ -272,6 +256,20 @@ class Converter {
 };
 
 }  // namespace
+
+std::string unreachable_links(const kv::Record& version) {
+  std::string links;
+  kv::Record linked;
+  linked.create_revision = version.create_revision;
+  linked.version = std::bit_floor(version.version);
+  while (linked.version != version.version) {
+    linked.mod_revision = linked.create_revision + linked.version - 1;
+    linked.links = links;
+    links = kv::links_after(linked);
+    linked.version |= std::bit_floor(version.version - linked.version);
+  }
+  return links;
+}
 
 bool is_format1_machine(Bytes machine) {
   return decode_old_machine(machine).ok();

@@ -7,9 +7,14 @@
 
 #include "base/bytes.hpp"
 #include "base/status.hpp"
+#include "kv/records/record.hpp"
 #include "kv/store.hpp"
 
 namespace kvstore::migration {
+
+// Returns the links of a version whose predecessors are compacted. No search follows them, so each
+// names the earliest revision that its version can have had.
+std::string unreachable_links(const kv::Record& version);
 
 // Returns true if this value of kv::kMachineKey belongs to a state of format 1.
 bool is_format1_machine(Bytes machine);

@@ -9,8 +9,14 @@
 namespace kvstore::node {
 
 AppliedReport AppliedReport::of(kv::StateMachine* machine) {
-  return {machine->progress(),           {machine->applied_index()}, 0,
-          machine->take_lease_changes(), machine->rules(),           machine->catalog()};
+  return {machine->progress(),
+          {machine->applied_index()},
+          0,
+          machine->take_lease_changes(),
+          machine->rules(),
+          machine->catalog(),
+          machine->mirror(),
+          machine->base_bytes()};
 }
 
 Context::Context(Options options, Identity identity, raft::Restored restored,
@@ -22,6 +28,7 @@ Context::Context(Options options, Identity identity, raft::Restored restored,
   KVS_ASSERT(identity_.id && identity_.id == options_.raft.id);
   identity_.version_max = options_.feature_level_max;
   identity_.holds_level = options_.hold_feature_level;
+  identity_.zone = options_.zone;
   identity_.version_min = std::max(wire::kVersionMin, applied.feature_level);
   set_applied(applied);
 }

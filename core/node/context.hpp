@@ -17,7 +17,8 @@
 
 namespace kvstore::kv {
 class StateMachine;
-}
+struct MirrorState;
+}  // namespace kvstore::kv
 
 namespace kvstore::node {
 
@@ -29,8 +30,10 @@ struct AppliedReport : kv::Progress {
   raft::Index index;
   uint64_t bytes = 0;  // written since the last report
   kv::LeaseChanges leases;
-  kv::auth::RulesPtr rules = nullptr;      // null: there are none
-  kv::CatalogRecordPtr catalog = nullptr;  // likewise
+  kv::auth::RulesPtr rules = nullptr;                       // null: there are none
+  kv::CatalogRecordPtr catalog = nullptr;                   // likewise
+  std::shared_ptr<const kv::MirrorState> mirror = nullptr;  // null: a primary
+  uint64_t base_bytes = 0;                                  // see StateMachine::base_bytes()
 };
 
 // Rejected lease requests, by reason.

@@ -143,6 +143,7 @@ wire::Handshake make_handshake(const Identity& self, const Membership& membershi
   handshake.initial_members = self.initial_members;
   handshake.holds_level = self.holds_level;
   handshake.backup = self.backup;
+  handshake.zone = self.zone;
   for (const MemberInfo& m : membership.members()) {
     handshake.members.push_back({m.id.value, m.name, m.address});
     handshake.member_hashes.push_back(provisional_id(m.address).value);

@@ -28,6 +28,7 @@ struct Identity {
   uint64_t initial_members = 0;
   bool holds_level = false;
   wire::BackupMoment backup{};
+  wire::Zone zone{};
 
   bool joined() const { return cluster != wire::ClusterId{}; }
 };

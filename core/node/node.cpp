@@ -354,6 +354,23 @@ void Node::flush() {
   topology_.publish_if_changed();
 }
 
+namespace {
+
+// No write waits for these messages, so they follow those to the voters and the apply.
+std::vector<raft::Message> take_messages_to_learners(raft::Output* out,
+                                                     const raft::Configuration& members) {
+  std::vector<raft::Message> taken;
+  if (out->role_changed || out->configuration_changed) return taken;
+  std::erase_if(out->messages, [&](raft::Message& message) {
+    if (members.is_voter(message.to)) return false;
+    taken.push_back(std::move(message));
+    return true;
+  });
+  return taken;
+}
+
+}  // namespace
+
 // Passes the pending Raft output to the ports. Returns false if it was empty.
 bool Node::process_output() {
   if (failed()) return false;
@@ -371,12 +388,14 @@ bool Node::process_output() {
   }
   if (!out.log_writes.empty()) count_unapplied_bytes();
   reads_.publish_local_reads();
+  std::vector<raft::Message> to_learners = take_messages_to_learners(&out, raft().configuration());
   messages_.send(std::move(out.messages));
   if (out.configuration_changed) on_configuration_changed();
   if (failed()) return false;
   if (out.role_changed) on_role_changed();
   for (const raft::ProposeResult& result : out.proposals) manager_.on_proposed(result);
   if (!out.committed.empty()) proposer_.apply(std::move(out.committed));
+  messages_.send(std::move(to_learners));
   for (const raft::LoadRequest& request : out.loads) ctx_.ports().log->load(request);
   for (const raft::ReadResult& result : out.reads) reads_.on_index(result);
   for (raft::NodeId peer : out.send_snapshots) snapshots_.send(peer);

@@ -151,6 +151,7 @@ class Node {
   const Options& options() const { return ctx_.options(); }
   uint64_t forwarded_requests() const { return router_.forwarded_requests(); }  // from other nodes
   uint64_t lease_until_ms() const { return reads_.lease_until_ms(); }
+  uint64_t state_age_ms() const { return reads_.state_age_ms(); }
   const LeaseClock& lease_clock() const { return leases_.clock(); }
   const AppliedReport& applied() const { return ctx_.applied(); }
   uint64_t backup_time_ms() const { return ctx_.backup_time_ms(); }
@@ -197,7 +198,7 @@ class Node {
   LocalReplicas replicas_{ctx_};
   KeyspaceVerbs keyspaces_{ctx_,          discovery_.peers, replicas_, proposer_,
                            leader_check_, forwarder_,       held_};
-  GroupKeeper keeper_{ctx_, manager_, proposer_};
+  GroupKeeper keeper_{ctx_, discovery_.peers, manager_, proposer_};
 
   CompactionPolicy compaction_{ctx_.options().trailing_entries, ctx_.options().trailing_bytes};
   LogCompactor log_{ctx_, compaction_, reserve_, held_};

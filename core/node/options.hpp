@@ -18,6 +18,7 @@ struct Options {
   raft::Options raft;  // id and ticks
   uint64_t group = 0;  // the number of the keyspace; 0: `default`
   std::string cluster_name;
+  wire::Zone zone;
   std::string node_info_json;      // version and plugins; merged into "node" in cluster.status
   std::vector<std::string> peers;  // addresses to ask for admission
   bool bootstrap = false;          // see Bootstrap

@@ -1,6 +1,7 @@
 // C++ wrapper for the host's metrics, and the latency histogram of plugin calls.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <limits>
 #include <string>
@@ -34,6 +35,9 @@ class Metric {
     if (value != 0) record(&kvs_metrics::add, static_cast<double>(value));
   }
   void set(uint64_t value) const { record(&kvs_metrics::set, static_cast<double>(value)); }
+  void set_seconds(std::chrono::duration<double> time) const {
+    record(&kvs_metrics::set, time.count());
+  }
   void observe(double value) const { record(&kvs_metrics::observe, value); }
   // Omits the series from scrapes until set() is called. A counter keeps its value through both.
   void hide() const { record(&kvs_metrics::set, std::numeric_limits<double>::quiet_NaN()); }

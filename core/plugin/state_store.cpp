@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
+#include <chrono>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -38,6 +40,8 @@ struct StateHandle {
   const CallLatency stats_latency{calls, "stats"};
   std::function<bool()> release_view;
   std::atomic<int> children{0};  // open views and restores
+  std::atomic<bool> has_restore{false};
+  std::atomic<bool> is_replacing{false};
   Exclusive writer;
 
   // [apply-thread]
@@ -276,6 +280,29 @@ Status Restore::put(uint32_t table, std::span<const kvs_pair> pairs) {
                       "state.restore_put");
 }
 
+Status Restore::put_all(const kv::PairSource& source) {
+  constexpr size_t kRunBytes = 1 << 20;
+  std::vector<std::pair<std::string, std::string>> run;
+  uint32_t run_table = 0;
+  size_t run_bytes = 0;
+  const auto flush = [&] {
+    std::vector<kvs_pair> pairs;
+    for (const auto& [key, value] : run) pairs.push_back({to_slice(key), to_slice(value)});
+    Status status = pairs.empty() ? Status() : put(run_table, pairs);
+    run.clear();
+    run_bytes = 0;
+    return status;
+  };
+  const Status status = source([&](uint32_t table, Bytes key, Bytes value) {
+    Status flushed = table != run_table || run_bytes >= kRunBytes ? flush() : Status();
+    run.emplace_back(key, value);
+    run_table = table;
+    run_bytes += key.size() + value.size();
+    return flushed;
+  });
+  return status.ok() ? flush() : status;
+}
+
 Status Restore::commit(const kv::AppliedMark& mark) {
   KVS_ASSERT(restore_ != nullptr);
   Exclusive::Scope exclusive(state_->writer);
@@ -283,12 +310,14 @@ Status Restore::commit(const kv::AppliedMark& mark) {
   CallError error;
   kvs_status status = state_->restore_commit_latency.measure(
       state_->table->restore_commit, restore_.release(), &applied, error.raw());
+  state_->has_restore = false;
   --state_->children;
   return error.status(status, "state.restore_commit");
 }
 
 void Restore::Abort::operator()(kvs_restore* restore) const {
   state->table->restore_abort(restore);
+  state->has_restore = false;
   --state->children;
 }
 
@@ -391,13 +420,33 @@ void StateStore::set_release_view(std::function<bool()> release) {
 
 Result<Restore> StateStore::restore() {
   KVS_ASSERT(is_open());
+  if (handle_->has_restore.exchange(true))
+    return Status(Code::kBusy, "another state is being staged");
   kvs_restore* restore = nullptr;
   CallError error;
   kvs_status status = handle_->restore_begin_latency.measure(handle_->table->restore_begin,
                                                              handle_->state, &restore, error.raw());
   status = handle_->contract.check_handle("restore_begin", status, restore, error.raw());
-  if (status != KVS_OK) return error.status(status, "state.restore_begin");
-  return Restore(handle_.get(), restore);
+  if (status == KVS_OK) return Restore(handle_.get(), restore);
+  handle_->has_restore = false;
+  return error.status(status, "state.restore_begin");
+}
+
+Status StateStore::replace_all(const kv::PairSource& pairs, const kv::AppliedMark& mark) {
+  handle_->is_replacing = true;
+  Result<Restore> staged = restore();
+  while (staged.status().code() == Code::kBusy) {
+    std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    staged = restore();
+  }
+  Status status = staged ? staged->put_all(pairs) : staged.status();
+  if (status.ok()) status = staged->commit(mark);
+  handle_->is_replacing = false;
+  return status;
+}
+
+bool StateStore::is_replacing() const {
+  return handle_->is_replacing;
 }
 
 void StateStore::upgrade() {

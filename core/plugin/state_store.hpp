@@ -23,6 +23,7 @@ class Restore {
  public:
   // Call on the stream's thread. The pairs are borrowed.
   Status put(uint32_t table, std::span<const kvs_pair> pairs);
+  Status put_all(const kv::PairSource& source);
   // [apply-thread] Atomically and durably replaces all tables and the applied mark. Ends the
   // restore, even on failure.
   Status commit(const kv::AppliedMark& mark);
@@ -78,7 +79,13 @@ class StateStore final : public kv::Store {
   // is held. It runs on any thread that opens a view. Set it before other threads use the store.
   void set_release_view(std::function<bool()> release);
 
+  // BUSY while another restore is open.
   Result<Restore> restore();
+  // Waits until no other restore is open.  [apply-thread]
+  Status replace_all(const kv::PairSource& pairs, const kv::AppliedMark& mark) override;
+  // Returns true while replace_all() runs.  The holder of a restore must then abort it.
+  // [any-thread]
+  bool is_replacing() const;
   // Calls kvs_state_api.upgrade, if the plugin has it.  [any-thread]
   void upgrade();
   // Returns storage engine statistics as a JSON object.

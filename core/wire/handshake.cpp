@@ -20,13 +20,14 @@ constexpr uint64_t kBootstrap = 1;
 constexpr uint64_t kMemberHashes = 4;
 constexpr uint64_t kHoldsLevel = 5;
 constexpr uint64_t kBackup = 6;
+constexpr uint64_t kZone = 7;
 
 Status corrupt_handshake(const char* what) {
   return Status(Code::kCorrupt, fmt::format("handshake: {}", what));
 }
 
 std::string encode_extension(const Handshake& handshake) {
-  std::string out, bootstrap, backup, hashes;
+  std::string out, bootstrap, backup, zone, hashes;
   Encoder e(&out);
   if (handshake.empty || handshake.initial_members != 0) {
     Encoder content(&bootstrap);
@@ -45,6 +46,13 @@ std::string encode_extension(const Handshake& handshake) {
     content.u64(handshake.backup.time_ms);
     e.varint(kBackup);
     e.bytes(backup);
+  }
+  if (!handshake.zone.name.empty()) {
+    Encoder content(&zone);
+    content.bytes(handshake.zone.name);
+    content.u8(handshake.zone.leader_rank);
+    e.varint(kZone);
+    e.bytes(zone);
   }
   for (uint64_t hash : handshake.member_hashes) Encoder(&hashes).u64(hash);
   if (hashes.empty()) return out;
@@ -66,6 +74,10 @@ void take_extension(Bytes extension, Handshake* handshake) {
     if (tag == kHoldsLevel) handshake->holds_level = true;
     if (tag == kBackup && content.remaining() >= 2 * sizeof(uint64_t))
       handshake->backup = {content.u64(), content.u64()};
+    if (tag == kZone) {
+      const Zone zone{std::string(content.bytes()), content.u8()};
+      if (content.ok() && !zone.name.empty()) handshake->zone = zone;
+    }
     while (tag == kMemberHashes && content.remaining() >= sizeof(uint64_t))
       handshake->member_hashes.push_back(content.u64());
   }

@@ -30,6 +30,15 @@ struct BackupMoment {
   bool operator==(const BackupMoment&) const = default;
 };
 
+// Where a node runs, according to its own configuration.
+struct Zone {
+  static constexpr uint8_t kUnranked = UINT8_MAX;
+
+  std::string name;                 // empty: none
+  uint8_t leader_rank = kUnranked;  // its position in `leader_zones`; the lowest should lead
+  bool operator==(const Zone&) const = default;
+};
+
 struct Handshake {
   ClusterId cluster{};
   uint64_t node = 0;
@@ -52,6 +61,7 @@ struct Handshake {
   // Asks the leader not to raise the feature level automatically.  Older versions ignore it.
   bool holds_level = false;
   BackupMoment backup;  // older versions omit it
+  Zone zone;            // likewise
   bool operator==(const Handshake&) const = default;
 };
 

@@ -7,7 +7,7 @@
 namespace kvstore::wire {
 namespace {
 
-constexpr uint8_t kReplayPart = 1, kReplayChange = 2;
+constexpr uint8_t kReplayPart = 1, kReplayChange = 2, kReplayEvent = 3;
 constexpr size_t kReplaySizeBytes = 4;
 
 void append_replay_record(std::string* out, Bytes head, Bytes rest) {
@@ -34,6 +34,14 @@ void append_replay_change(std::string* out, const kv::PastChange& change) {
   append_replay_record(out, head, change.value);
 }
 
+void append_replay_event(std::string* out, const kv::SystemEvent& event) {
+  std::string record;
+  Encoder e(&record);
+  e.u8(kReplayEvent);
+  kv::put_fields(&e, event);
+  append_replay_record(out, record, {});
+}
+
 Status ReplayFileReader::feed(Bytes piece) {
   checksum_ = crc32c(checksum_, piece);
   buffer_.append(piece);
@@ -53,6 +61,13 @@ Status ReplayFileReader::take(Bytes record) {
   Decoder d(record);
   const uint8_t kind = d.u8();
   if (kind == kReplayPart) return replayer_->add_part(d.raw(d.remaining()));
+  if (kind == kReplayEvent) {
+    kv::SystemEvent event;
+    kv::take_fields(&d, &event);
+    if (!d.done() || event.keys.empty() || event.keys.size() != event.values.size())
+      return corrupt("an event is malformed");
+    return replayer_->add_event(event);
+  }
   // The elements of a braced list are evaluated in order.
   const kv::PastChange change{d.varint(), d.bytes(),  d.varint(),          d.varint(),
                               d.varint(), d.varint(), d.raw(d.remaining())};

@@ -58,6 +58,8 @@ inline constexpr const char* kRestoreFileName = "restore.snapshot";
 inline constexpr const char* kRestorePlanName = "restore.json";
 // The plan's "format", which also covers the file of changes.  A plan without it has format 1.
 inline constexpr uint64_t kRestorePlanFormat = 1;
+// The format if the file of changes has events.
+inline constexpr uint64_t kRestorePlanEventsFormat = 2;
 // The changes to replay (replay_file.hpp).  They are encrypted with the snapshot file's key.
 inline constexpr const char* kRestoreChangesName = "restore.changes";
 // Returns true for these three names, and for their temporary names, which end with ".tmp".
@@ -67,9 +69,7 @@ inline bool is_restore_file(std::string_view name) {
 }
 // The files for a keyspace of a running cluster go into a subdirectory with its name.
 inline constexpr const char* kKeyspaceRestoresName = "restores";
-// Larger than the number of revisions that a cluster creates between a backup and its loss.
-// Clients may have seen those revisions, so the new cluster must not reuse them.
-inline constexpr uint64_t kRevisionGap = 1'000'000'000;
+using kv::kRevisionGap;
 
 std::string encode_snapshot_file_header(const SnapshotFileHeader& header);
 // Returns the initial checksum for the stream that follows this encoded header.

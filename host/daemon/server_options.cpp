@@ -151,6 +151,12 @@ void require_tls_support(const TlsConfig& tls, uint32_t role, PluginUse* use) {
   };
 }
 
+wire::Zone zone_of(const Config& config) {
+  const auto listed = std::ranges::find(config.leader_zones, config.zone);
+  if (listed == config.leader_zones.end()) return {config.zone};
+  return {config.zone, static_cast<uint8_t>(listed - config.leader_zones.begin())};
+}
+
 }  // namespace
 
 node::HistoryLimits history_limits(const HistoryConfig& config) {
@@ -194,6 +200,7 @@ Result<ServerOptions> make_server_options(const Config& config, Loader* loader, 
   out.checked = config.checked;
   out.peers_tls_required = config.tls.mode(KVS_TLS_PEERS) == KVS_TLS_REQUIRED;
   out.node.cluster_name = config.cluster_name;
+  out.node.zone = zone_of(config);
   out.node.peers = config.peers;
   out.node.bootstrap = config.bootstrap;
   out.node.hold_feature_level = config.hold_feature_level;

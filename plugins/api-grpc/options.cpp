@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "api/default_read.hpp"
+
 namespace kvstore::grpc {
 
 const char kOptionsSchema[] = R"json({
@@ -43,6 +45,10 @@ const char kOptionsSchema[] = R"json({
       "description": "Minimum rate at which a client must send or read a message."},
     "keep_alive_timeout_ms": {"type": "integer", "minimum": 1, "maximum": 3600000, "default": 75000,
       "description": "Time after which an idle HTTP/1.1 connection is closed. Idle HTTP/2 connections stay open."},
+    "default_consistency": {"type": "string", "enum": ["linearizable", "lease", "stale"], "default": "linearizable",
+      "description": "Consistency of the reads of keys that do not specify one."},
+    "default_max_staleness": {"type": "string", "default": "",
+      "description": "Maximum staleness of the reads that are stale by default, such as 5s. Empty means no limit."},
     "allowed_origins": {"type": "array", "default": [], "maxItems": 100,
       "items": {"type": "string", "pattern": "^https?://[^/]+$", "maxLength": 300},
       "description": "Origins of web pages that may use the JSON gateway, as in api-http."},
@@ -77,6 +83,7 @@ Options parse_options(const kvs_slice& config_json, const kvs_limits& limits) {
   options.emulated_version = given.text("emulated_version");
   check_emulated_version(options.emulated_version);
   options.progress_notify_ms = given.number("progress_notify_ms");
+  options.default_read = api::parse_default_read(&given);
   options.max_request_bytes = given.number("max_request_bytes");
   options.max_txn_operations = given.number("max_txn_operations", limits.txn_operations_max);
   options.max_memory_bytes = given.number("max_memory_bytes");

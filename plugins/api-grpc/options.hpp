@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <string>
 
+#include <kvstore/abi/api.h>
 #include <kvstore/abi/limits.h>
 
 #include "net/server_options.hpp"
@@ -13,6 +14,7 @@ namespace kvstore::grpc {
 struct Options : net::ServerOptions {
   std::string emulated_version;
   uint64_t progress_notify_ms = 0;
+  kvs_read_options default_read{};
 
   uint64_t max_request_bytes = 0;
   uint64_t max_txn_operations = 0;

@@ -1,7 +1,7 @@
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
 
 # The OpenAPI document is compiled in, with one fragment for each group of handlers.
-set(KVS_OPENAPI_FRAGMENTS base keys txn leases watch cluster admin namespaces keyspaces auth health)
+set(KVS_OPENAPI_FRAGMENTS base keys txn leases watch cluster admin namespaces keyspaces mirror auth health)
 set(fragments "")
 foreach(name ${KVS_OPENAPI_FRAGMENTS})
   set(file ${CMAKE_CURRENT_SOURCE_DIR}/openapi/${name}.json)
@@ -41,7 +41,7 @@ add_library(api_http STATIC
   text/percent.cpp text/put_body.cpp text/watch_text.cpp
   handlers/admin.cpp handlers/cluster.cpp handlers/health.cpp handlers/json_body.cpp handlers/kv_common.cpp handlers/kv_list.cpp
   handlers/kv_browse.cpp handlers/kv_range.cpp handlers/kv_read.cpp handlers/kv_stream.cpp handlers/kv_write.cpp
-  handlers/metrics.cpp handlers/namespaces.cpp handlers/openapi.cpp handlers/range_params.cpp handlers/routes.cpp
+  handlers/metrics.cpp handlers/mirror.cpp handlers/namespaces.cpp handlers/openapi.cpp handlers/range_params.cpp handlers/routes.cpp
   handlers/batch.cpp handlers/txn.cpp handlers/txn_document.cpp
   handlers/txn_result.cpp handlers/watch.cpp handlers/watch_stream.cpp
   handlers/auth.cpp handlers/keyspaces.cpp handlers/leases.cpp handlers/snapshot.cpp ${CMAKE_CURRENT_BINARY_DIR}/openapi_fragments.cpp

@@ -5,6 +5,7 @@
 
 #include <kvstore/sdk/guard.hpp>
 
+#include "api/default_read.hpp"
 #include "net/work_pool.hpp"
 
 namespace kvstore::http {
@@ -68,6 +69,10 @@ const char kConfigSchema[] = R"json({
       "description": "Time after which an idle connection is closed. The default exceeds the 60 s idle timeout of common load balancers, so that they do not send requests on closed connections."},
     "watch_heartbeat_ms": {"type": "integer", "minimum": 10, "maximum": 600000, "default": 15000,
       "description": "Default interval between heartbeats on an idle watch."},
+    "default_consistency": {"type": "string", "enum": ["linearizable", "lease", "stale"], "default": "linearizable",
+      "description": "Consistency of the reads of keys that do not specify one."},
+    "default_max_staleness": {"type": "string", "default": "",
+      "description": "Maximum staleness of the reads that are stale by default, such as 5s. Empty means no limit."},
     "allowed_origins": {"type": "array", "default": [], "maxItems": 100,
       "items": {"type": "string", "pattern": "^https?://[^/]+$", "maxLength": 300},
       "description": "Origins of web pages that may use this API, such as https://console.example.com. Other origins receive 403."},
@@ -99,6 +104,7 @@ Config parse_config(const kvs_slice& config_json, const kvs_limits& limits) {
   c.max_batch_operations = options.number("max_batch_operations");
   c.request_timeout_ms = options.number("request_timeout_ms");
   c.watch_heartbeat_ms = options.number("watch_heartbeat_ms");
+  c.default_read = api::parse_default_read(&options);
   c.ui = options.boolean("ui", true);
   c.ui_dir = options.string("ui_dir", "");
   std::error_code ignored;

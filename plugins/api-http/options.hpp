@@ -27,6 +27,7 @@ struct Config : net::ServerOptions {
   uint64_t max_batch_operations;
   uint64_t request_timeout_ms;  // 0: the engine's default
   uint64_t watch_heartbeat_ms;
+  kvs_read_options default_read;
   bool ui;
   std::string ui_dir;  // empty: the embedded files
 };

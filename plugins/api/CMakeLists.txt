@@ -1,8 +1,8 @@
 find_path(XXHASH_INCLUDE_DIR xxhash.h REQUIRED)
 
 # Linked into api-http and api-grpc.
-add_library(kvstore_api STATIC batch.cpp batch_plan.cpp call.cpp context.cpp engine.cpp error.cpp
-  idempotent_request.cpp request_digest.cpp scheduler.cpp writes.cpp)
+add_library(kvstore_api STATIC batch.cpp batch_plan.cpp call.cpp context.cpp default_read.cpp
+  engine.cpp error.cpp idempotent_request.cpp request_digest.cpp scheduler.cpp writes.cpp)
 target_link_libraries(kvstore_api PUBLIC kvstore_net)
 set_target_properties(kvstore_api PROPERTIES
   CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)

@@ -17,6 +17,10 @@ def test_from_consul():
     run_page("docs/from-consul.md")
 
 
+def test_datacenters():
+    run_page("docs/datacenters.md")
+
+
 def test_from_etcd():
     run_page("docs/from-etcd.md")
 
@@ -31,6 +35,10 @@ def test_operations():
 
 def test_readme():
     run_page("README.md")
+
+
+def test_read_replicas():
+    run_page("docs/read-replicas.md")
 
 
 def test_sizing():

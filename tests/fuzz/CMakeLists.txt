@@ -39,8 +39,9 @@ fuzz_part(fuzz_storage
 fuzz_part(fuzz_client
   SOURCES client_targets.cpp INCLUDE ${CMAKE_SOURCE_DIR}/client/lib ${CMAKE_SOURCE_DIR}/client
   LINK kvstore_client kvstore_client_cli kvstore::sdk nlohmann_json::nlohmann_json Poco::Net Poco::Foundation)
+fuzz_part(fuzz_etcd SOURCES etcd_targets.cpp LINK kvstore_client_etcd)
 # An object library does not propagate the objects of its dependencies.
-set(parts fuzz_core fuzz_host fuzz_http fuzz_grpc fuzz_thrift fuzz_storage fuzz_client transport-thrift-wire)
+set(parts fuzz_core fuzz_host fuzz_http fuzz_grpc fuzz_thrift fuzz_storage fuzz_client fuzz_etcd transport-thrift-wire)
 
 add_executable(fuzz_replay replay_main.cpp)
 target_include_directories(fuzz_replay PRIVATE ${CMAKE_SOURCE_DIR}/core ${CMAKE_SOURCE_DIR}/tests)

@@ -2,6 +2,7 @@
 #include <memory>
 
 #include "../support/memory_store.hpp"
+#include "../support/mirroring.hpp"
 #include "../support/sample_rules.hpp"
 #include "base/codec.hpp"
 #include "kv/apply/state_machine.hpp"
@@ -239,6 +240,72 @@ void seed_apply(Seeds* out) {
   out->push_back(all);
 }
 
+// ---- steps, feeds and bases
+
+// A store at the newest level, which gets one entry at a time.
+struct MirrorSite : Machine {
+  MirrorSite() { run(kv::RaiseLevel{wire::kVersionMax}); }
+
+  kv::CommandResult run(const kv::Command& command) {
+    const std::string encoded = kv::encode_command(command);
+    const kv::LogEntry entry{1, machine->applied_index() + 1, kv::LogEntry::Kind::kCommand,
+                             encoded};
+    std::vector<kv::CommandResult> results;
+    KVS_ASSERT(machine->apply({&entry, 1}, &results).ok());
+    return results.front();
+  }
+  kv::MirrorCommand upload_base(Bytes base) {
+    run(kv::UploadPart{1, 0, std::string(base)});
+    return test::command_of(kv::InstallStep{1, 1, base.size()});
+  }
+};
+
+// The input is a step, a feed or a base for an empty standby.  A refusal must change nothing, and
+// any other state must load and work as a primary.
+void run_mirror(Bytes input) {
+  MirrorSite site;
+  const std::string empty = test::base_of(site.store.data());
+  site.run(test::command_of(kv::FollowStep{0, {"peer", "address"}, 0, {1}}));
+  KVS_ASSERT(site.run(site.upload_base(empty)).succeeded);
+  const auto kind = take_choice(&input, 3);
+  kv::MirrorCommand command = test::command_of(kv::ApplyStep{1, {1}, std::string(input)});
+  if (kind == 0) command.step = input;
+  if (kind == 2) command = site.upload_base(input);
+  const auto before = site.store.data().contents();
+  if (const kv::CommandResult result = site.run(command); result.code != Code::kOk) {
+    KVS_ASSERT(site.store.data().contents() == before);
+    return assert_says_why({result.code, result.message});
+  }
+  KVS_ASSERT(site.machine->reload().ok());
+  site.run(test::command_of(kv::PromoteStep{1, kv::Promotion::kDetach}));
+  test::describe_keys(*site.store.open_view().value());
+  for (const kv::LeaseChange& lease : site.machine->take_lease_changes().changes)
+    site.run(kv::LeaseEnd{{{lease.id, 0}}});
+  for (const kv::Command& sample : sample_commands()) site.run(sample);
+  site.run(kv::Compact{site.machine->revision(), 100});
+  KVS_ASSERT(site.machine->reload().ok());
+}
+
+void seed_mirror(Seeds* out) {
+  const kv::MirrorPeer peer{"other", "address", {"upstream"}, {"a"}, true};
+  for (const kv::MirrorStep& step : std::vector<kv::MirrorStep>{
+           kv::FollowStep{1, peer, 2, {9}, true}, kv::InstallStep{1, 1, 5}, kv::ApplyStep{1, {1}},
+           kv::ReportStep{1, {"mirror", 9, 5, 0, "error"}}, kv::DemoteStep{1, peer, 2},
+           kv::PromoteStep{1, kv::Promotion::kFailover}})
+    out->push_back('\0' + kv::encode_mirror_step(step));
+  for (const bool has_parts : {false, true}) {
+    MirrorSite source;
+    source.run(test::sample_rules(kv::auth::Mode::kOff));
+    source.run(kv::NamespaceChange{"a"});
+    for (const kv::Command& command : sample_commands()) {
+      if (has_parts || !std::holds_alternative<kv::UploadPart>(command)) source.run(command);
+      const auto page = kv::serve_query(*source.store.open_view().value(), kv::FeedQuery{{1}});
+      if (page && !has_parts) out->push_back('\1' + page->records);
+      if (has_parts) out->push_back('\2' + test::base_of(source.store.data()));
+    }
+  }
+}
+
 // ---- records
 
 void run_record(Bytes input) {
@@ -361,6 +428,7 @@ constexpr Target kKvTargets[] = {
     {"command", run_command, seed_command},
     {"command_result", run_result, seed_result},
     {"apply", run_apply, seed_apply, 4'000},
+    {"mirror", run_mirror, seed_mirror, 4'000},
     {"record", run_record, seed_record},
     {"system_record", run_system_record, seed_system_record},
 };

@@ -40,6 +40,7 @@ std::span<const Target> grpc_targets();
 std::span<const Target> thrift_targets();
 std::span<const Target> storage_targets();
 std::span<const Target> client_targets();
+std::span<const Target> etcd_targets();
 
 // Returns the targets of all libraries.
 std::vector<Target> all_targets();

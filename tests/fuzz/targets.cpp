@@ -8,7 +8,7 @@ std::vector<Target> all_targets() {
   std::vector<Target> all;
   for (const auto list : {wire_targets(), kv_targets(), node_targets(), host_targets(),
                           http_text_targets(), http_server_targets(), grpc_targets(),
-                          thrift_targets(), storage_targets(), client_targets()}) {
+                          thrift_targets(), storage_targets(), client_targets(), etcd_targets()}) {
     all.insert(all.end(), list.begin(), list.end());
   }
   return all;

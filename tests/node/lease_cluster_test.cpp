@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "sim_testing.hpp"
+#include "support/mirroring.hpp"
 
 namespace kvstore::sim::lease_cluster_test {
 namespace {
@@ -369,6 +370,20 @@ TEST_CASE("the leader counts lease events") {
   CHECK(counters.lease_refusals.invalid == 1);
   CHECK(counters.lease_refusals.not_found == 2);
   CHECK(counters.lease_refusals.too_many == 0);
+}
+
+TEST_CASE("a lease has its full TTL after a promotion, even if the leader applies it late") {
+  for (const uint64_t stall_ms : {uint64_t{0}, kTtlMs * 5 / 4}) {
+    CAPTURE(stall_ms);
+    Leases t(71);
+    t.put(t.lead(), "k", t.grant(t.lead()));
+    t.stall_state(t.lead(), stall_ms * kMs);
+    t.cluster.propose(t.lead(), test::command_of(kv::DemoteStep{0, {"peer", "peer.example"}}));
+    t.cluster.run_for((stall_ms == 0 ? 3 * kTtlMs : kTtlMs / 2) * kMs);
+    const uint64_t promoted_us = t.cluster.world.now_us();
+    t.cluster.propose(t.lead(), test::command_of(kv::PromoteStep{1, kv::Promotion::kDetach}));
+    CHECK(t.gone_us("k") >= promoted_us + kTtlMs * kMs);
+  }
 }
 
 TEST_CASE("lists of leases, chosen ids, and what is refused") {

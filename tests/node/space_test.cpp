@@ -2,6 +2,7 @@
 // the log, and everything else continues.
 // Method: simulated nodes are told how much is free.
 #include "sim_testing.hpp"
+#include "support/mirroring.hpp"
 
 namespace kvstore::sim::space_test {
 namespace {
@@ -237,6 +238,31 @@ TEST_CASE("a range is deleted in pieces that fit into the reserve while a disk i
   CHECK(cluster.wait(remove_all(1)) == Code::kOk);
   set_free(cluster, leader, 2 * kSmallReserve);
   CHECK(cluster.wait(remove_all(0)) == Code::kOk);
+}
+
+TEST_CASE("a base needs room for its state, and a full standby can still be promoted") {
+  SimCluster cluster(72);
+  REQUIRE(cluster.form(3));
+  const size_t leader = *cluster.leader();
+  const auto take = [&](const kv::MirrorStep& step) {
+    return cluster.wait(cluster.propose(*cluster.some_follower(), test::command_of(step)));
+  };
+  REQUIRE(take(kv::FollowStep{0, {"peer", "peer.example"}, 0, {1}}) == Code::kOk);
+  constexpr uint32_t kParts = 72;  // twice that exceeds the half of the reserve that is for writes
+  for (uint32_t part = 0; part < kParts; part++) {
+    const kv::UploadPart upload{9, part, std::string(kv::kPartBytes, 'x')};
+    REQUIRE(cluster.wait(cluster.propose(leader, upload)) == Code::kOk);
+  }
+  const size_t follower = *cluster.some_follower();
+  set_free(cluster, follower, kReserve + 8 * kv::kPartBytes);
+  cluster.run_for(1000 * kMs);
+  CHECK(take(kv::InstallStep{1, 9, kParts * kv::kPartBytes}) == Code::kNoSpace);
+  set_free(cluster, follower, 3 * kReserve);
+  cluster.run_for(1000 * kMs);
+  CHECK(take(kv::InstallStep{1, 8, kParts * kv::kPartBytes}) == Code::kConflict);  // no upload
+  set_free(cluster, leader, kReserve - 1);
+  CHECK(take(kv::ApplyStep{1}) == Code::kNoSpace);
+  CHECK(take(kv::PromoteStep{1, kv::Promotion::kDetach}) == Code::kOk);
 }
 
 }  // namespace

@@ -79,6 +79,23 @@ def reload_with_a_credential(machine):
     configure(machine, tls={})
 
 
+def mirror_with_credentials(machine):
+    """Copies one keyspace to another.  The server still has the TLS of the previous step."""
+    machine.run("systemctl start kvstore-mirror", ok=None)
+    machine.wait_until("systemctl is-failed kvstore-mirror")
+    equal([machine.show(name, "kvstore-mirror") for name in ("ExecMainStatus", "NRestarts")], ["2", "0"])
+    machine.run(f"""{CLIENT} keyspace create copy --replicas 1
+        umask 077 && mkdir /etc/kvstore/mirror && cd /etc/kvstore/mirror
+        cp -r ../certs/root from && cp -r ../certs/root to
+        echo 'MIRROR_OPTIONS="--from https://127.0.0.1:8081 --from-cacert from_ca.crt
+          --to https://127.0.0.1:8081 --to-keyspace copy
+          --to-cacert to_ca.crt --to-cert to_client.crt --to-key to_client.key"' >>../mirror.env
+        systemctl start kvstore-mirror""")
+    machine.wait_until(f"{CLIENT} --keyspace copy get greeting | grep hello")
+    machine.run("systemctl stop kvstore-mirror")
+    equal(machine.show("Result", "kvstore-mirror"), "success")
+
+
 def recover_from(machine, signal, result):
     pid = machine.show("MainPID")
     machine.run(f"kill -{signal} {pid}")
@@ -136,6 +153,7 @@ def test_from_install_to_purge():
         check_units(machine)
         reload(machine)
         reload_with_a_credential(machine)
+        mirror_with_credentials(machine)
         crash_and_hang(machine)
         load_a_plugin(workstation, machine)
         upgrade(workstation, machine)

@@ -156,11 +156,14 @@ def check_keyspaces(node, keyspaces):
 
 
 def check_contents(node, expected):
-    """Checks everything that expected.json says about the data. Writes nothing."""
+    """Checks everything that expected.json says about the data. Promotes a standby, but writes no key."""
     node.wait_ready()
     if auth := expected.get("auth"):
         node.use(authorization=basic("root", auth["passwords"]["root"]))
         check_auth(node, auth)
+    if mirror := expected.pop("mirror", None):
+        assert contains(ok(node, "GET", "/mirror"), mirror)
+        ok(node, "POST", "/mirror/promote", {"version": mirror["version"], "promotion": "detach"})
     equal(read_keys(node), expected["keys"])
     status = node.status()
     equal([member["node_id"] for member in status["members"]], expected["members"])

@@ -86,6 +86,11 @@ constexpr std::array<const char*, kFaultCount> kNames = {
     "replicas moved",
     "power cut in hosting",
     "power cut in the journal",
+    "feed applied",
+    "base installed",
+    "crash around a base",
+    "planned switch",
+    "failover",
 };
 
 }  // namespace

@@ -96,6 +96,12 @@ enum class Fault : uint8_t {
   kReplicaMoved,
   kPowerCutInHosting,
   kPowerCutInJournal,
+  // only in runs with a standby
+  kFeedApplied,
+  kBaseInstalled,
+  kCrashAtBase,
+  kSwitch,
+  kFailover,
   kCount,
 };
 inline constexpr size_t kFaultCount = static_cast<size_t>(Fault::kCount);

@@ -3,11 +3,11 @@
 // always run first, followed by the requested number.
 //
 //   sim_test [--seeds N] [--first SEED] [--seed SEED] [--trace]
-//            [--formation | --revocation | --keyspaces]
+//            [--formation | --revocation | --keyspaces | --mirror]
 //
 // KVS_SIM_SEEDS sets the number of seeds, KVS_SIM_FIRST where they begin.  --seed runs one alone.
 // --formation: only cluster formation.  --revocation: changes of the access rules under load.
-// --keyspaces: several groups on the same nodes.
+// --keyspaces: several groups on the same nodes.  --mirror: a primary and its standby.
 #include <chrono>
 #include <csignal>
 #include <cstdio>
@@ -64,7 +64,8 @@ struct Arguments {
       const std::string name = argv[i];
       if (name == "--trace") {
         trace = true;
-      } else if (name == "--formation" || name == "--revocation" || name == "--keyspaces") {
+      } else if (name == "--formation" || name == "--revocation" || name == "--keyspaces" ||
+                 name == "--mirror") {
         scenario = name;
       } else if (i + 1 < argc && name == "--seeds") {
         seeds = std::strtoull(argv[++i], nullptr, 10);
@@ -113,6 +114,7 @@ void run_seed(uint64_t seed, const Arguments& arguments, Totals* totals) {
   const RunResult result = arguments.scenario.empty()            ? run(options)
                            : arguments.scenario == "--formation" ? run_formation(options)
                            : arguments.scenario == "--keyspaces" ? run_keyspaces(options)
+                           : arguments.scenario == "--mirror"    ? run_mirror(options)
                                                                  : run_revocation(options);
   ++totals->runs;
   totals->coverage.add(result.coverage);
@@ -167,7 +169,7 @@ int main(int argc, char** argv) {
   if (!arguments.good) {
     std::fprintf(stderr,
                  "usage: %s [--seeds N] [--first SEED] [--seed SEED] [--trace] [--formation | "
-                 "--revocation | --keyspaces]\n",
+                 "--revocation | --keyspaces | --mirror]\n",
                  argv[0]);
     return 2;
   }

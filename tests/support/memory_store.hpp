@@ -70,7 +70,9 @@ struct MemoryData {
 
 class MemoryCursor final : public kv::Cursor {
  public:
-  MemoryCursor(const MemoryData::Table* pairs, const kv::ScanOptions& options) : options_(options) {
+  MemoryCursor(const MemoryData::Table* pairs, const kv::ScanOptions& options,
+               const bool* is_in_get)
+      : options_(options), is_in_get_(*is_in_get) {
     const bool none = !options.upper.empty() && options.lower >= options.upper;
     begin_ = none ? pairs->end() : pairs->lower_bound(options.lower);
     end_ = none || options.upper.empty() ? pairs->end() : pairs->lower_bound(options.upper);
@@ -79,6 +81,7 @@ class MemoryCursor final : public kv::Cursor {
   }
 
   Result<bool> next() override {
+    KVS_ASSERT(!is_in_get_);
     if (next_ == (options_.reverse ? begin_ : end_)) return false;
     at_ = options_.reverse ? --next_ : next_++;
     return true;
@@ -95,6 +98,7 @@ class MemoryCursor final : public kv::Cursor {
  private:
   using Iterator = MemoryData::Table::const_iterator;
   kv::ScanOptions options_;
+  const bool& is_in_get_;  // of its view
   const MemoryData::Table* pairs_;
   Iterator begin_, end_, next_, at_;
 };
@@ -116,7 +120,9 @@ class MemoryView final : public kv::View {
     const MemoryData::Table& pairs = table_of(table);
     auto it = pairs.find(key);
     if (it == pairs.end()) return Status(Code::kNotFound);
+    is_in_get_ = true;
     sink(it->second);
+    is_in_get_ = false;
     return Status();
   }
 
@@ -144,11 +150,12 @@ class MemoryView final : public kv::View {
 
   Result<std::unique_ptr<kv::Cursor>> cursor(const kv::ScanOptions& options) override {
     return std::unique_ptr<kv::Cursor>(
-        std::make_unique<MemoryCursor>(&table_of(options.table), options));
+        std::make_unique<MemoryCursor>(&table_of(options.table), options, &is_in_get_));
   }
 
  private:
   const MemoryData::Table& table_of(uint32_t table) const {
+    KVS_ASSERT(!is_in_get_);
     static const MemoryData::Table kNone;
     auto it = data_->tables.find(table);
     return it == data_->tables.end() ? kNone : it->second;
@@ -156,6 +163,7 @@ class MemoryView final : public kv::View {
 
   std::shared_ptr<const MemoryData> data_;
   size_t head_bytes_;
+  bool is_in_get_ = false;  // a plugin's view cannot be used from the sink of its get()
 };
 
 class MemoryStore final : public kv::Store {
@@ -196,6 +204,19 @@ class MemoryStore final : public kv::Store {
     return Status();
   }
 
+  Status replace_all(const kv::PairSource& pairs, const kv::AppliedMark& applied) override {
+    MemoryData staged{{}, applied};
+    const Status status = pairs([&staged](uint32_t table, Bytes key, Bytes value) {
+      const bool is_new = staged.tables[table].emplace(key, value).second;
+      KVS_ASSERT(is_new);
+      return Status();
+    });
+    if (!status.ok()) return status;
+    replace(std::move(staged));
+    if (on_replace_all) on_replace_all();
+    return Status();
+  }
+
   Result<std::unique_ptr<kv::View>> open_view() override {
     return std::unique_ptr<kv::View>(std::make_unique<MemoryView>(share(), head_bytes));
   }
@@ -232,6 +253,7 @@ class MemoryStore final : public kv::Store {
   uint64_t get_many_calls = 0;
   // Called for each write that took effect.
   std::function<void(std::span<const kv::WriteOp>, const kv::AppliedMark&)> on_write;
+  std::function<void()> on_replace_all;
 
  private:
   void set(std::shared_ptr<MemoryData> data) {

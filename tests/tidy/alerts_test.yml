@@ -34,6 +34,21 @@ tests:
               action: Find the member with kvstore-client cluster-status. Start it, or remove it permanently.
               runbook: docs/operations.md#kvstorepeerdown
       - {eval_time: 5m, alertname: KvstoreAllDown, exp_alerts: []}
+  - name: one node is cut off, another has caught up again
+    interval: 15s
+    input_series:
+      - {series: 'kvstore_state_age_seconds{instance="a"}', values: '0+15x8'}
+      - {series: 'kvstore_state_age_seconds{instance="b"}', values: '0 15 30 0.3x5'}
+    alert_rule_test:
+      - {eval_time: 30s, alertname: KvstoreStateStale, exp_alerts: []}
+      - eval_time: 2m
+        alertname: KvstoreStateStale
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: a may serve data that is 2m 0s old
+              action: Check its link to the leader, and its disk. Send its clients to another node meanwhile.
+              runbook: docs/operations.md#kvstorestatestale
   - name: all nodes are dead
     interval: 15s
     input_series:
@@ -111,6 +126,31 @@ tests:
               summary: c has lost audit records or cannot write its audit file
               action: *audit
               runbook: docs/operations.md#kvstoreauditlogincomplete
+  - name: one standby lags briefly, one has lost its mirror, and one mirror keeps copying bases
+    interval: 1m
+    input_series:
+      - {series: 'kvstore_standby_lag_seconds{instance="primary"}', values: '0x60'}
+      - {series: 'kvstore_standby_lag_seconds{instance="brief"}', values: '1x58 70 130'}
+      - {series: 'kvstore_standby_lag_seconds{instance="lost",keyspace="events"}', values: '0x50 60+60x9'}
+      - {series: 'kvstore_mirror_bases_total{instance="twice"}', values: '0 1x29 2x29'}
+      - {series: 'kvstore_mirror_bases_total{instance="often"}', values: '0 1x19 2x19 3x19'}
+    alert_rule_test:
+      - eval_time: 60m
+        alertname: KvstoreStandbyLags
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: lost, keyspace: events}
+            exp_annotations:
+              summary: lost (keyspace events) may lack the primary's writes of the last 10m 0s
+              action: Run kvstore-client mirror status on this cluster, and read the mirror's log with journalctl -u kvstore-mirror.
+              runbook: docs/operations.md#kvstorestandbylags
+      - eval_time: 60m
+        alertname: KvstoreMirrorRepeatsBases
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: often}
+            exp_annotations:
+              summary: the mirror on often has begun 3 full copies in 6 hours
+              action: Its log gives the reason. If changes were compacted, raise history.bytes_max and history.keep_ms on the source.
+              runbook: docs/operations.md#kvstoremirrorrepeatsbases
   - name: one backup is healthy and has a standby, one is stuck, and one has lost its agent
     interval: 1m
     input_series:

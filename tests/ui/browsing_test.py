@@ -90,7 +90,7 @@ def many_keys(browser, node):
     put_all(node, {b"many/%06d" % number: b"" for number in range(100_000)} | {b"many/z": b"last"})
 
     def lists(prefix):
-        return [url for url in browser.call("requests") if f"/kv?prefix={prefix}" in url]
+        return [url for url in browser.call("requests") if f"/kv?consistency=linearizable&prefix={prefix}" in url]
 
     def see_page(number):
         browser.see(f"Page {number} ")

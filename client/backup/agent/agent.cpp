@@ -12,6 +12,7 @@
 #include "backup/agent/metrics_server.hpp"
 #include "backup/agent/recorder.hpp"
 #include "backup/store.hpp"
+#include "mirror/cluster.hpp"
 #include "seal/sealed_file.hpp"
 
 namespace kvstore::backup {
@@ -41,7 +42,7 @@ struct HolderStatus {
     if (status["base_time_ms"].is_number_unsigned()) base_time_ms = status["base_time_ms"];
   }
 
-  // A restore brings along the key of the agent that took the backup.
+  // A restore or a mirror brings along the key of another cluster's agent.
   bool is_restored_into(const std::string& current) const {
     return !cluster.empty() && cluster != current;
   }
@@ -92,6 +93,13 @@ Result<Catalog> read_catalog(Destination& destination, const std::string& cluste
   }
 }
 
+// A server of an earlier release is a primary without a feed.
+client::Result<kv::MirrorStatus> read_role(mirror::Cluster& cluster) {
+  client::Result<kv::MirrorStatus> status = cluster.status();
+  if (!status && status.error().http_status == 404) return kv::MirrorStatus();
+  return status;
+}
+
 // The threads of an active agent.
 struct Writers {
   Writers(std::unique_ptr<Session> new_session, uint64_t revision)
@@ -111,12 +119,15 @@ class Agent {
         monitor_(monitor),
         key_(std::string(kStatusPrefix) + options.name),
         destination_(Destination::open(options.destination).value()->name()),
-        client_(std::move(client)) {}
+        cluster_(std::move(client)) {}
 
   Failure tick();
   Failure finish();
 
  private:
+  // `current` is the result of reading the status key.
+  Failure tick_on_primary(const client::TxnResult& current);
+  Failure tick_on_standby(const client::TxnResult& current, const kv::MirrorStatus& role);
   Failure follow_new_cluster(const client::Error& error);
   void stand_by(const client::Item& holder);
   // `mod_revision` is that of the status key, or 0 if it does not exist.
@@ -133,7 +144,9 @@ class Agent {
   const AgentOptions& options_;
   Monitor& monitor_;
   const std::string key_, destination_;
-  client::Client client_;
+  mirror::Cluster cluster_;
+  client::Client& client_ = cluster_.client();
+  bool has_feed_ = false;
   uint64_t lease_ = 0;
   uint64_t holder_lease_ = 0;     // of the agent for which this one stands by
   uint64_t status_revision_ = 0;  // of this agent's last write
@@ -152,18 +165,45 @@ Failure Agent::tick() {
     monitor_.log_failure("read " + key_, current.error());
     return monitor_.fatal_error();
   }
-  const std::vector<client::Item>& items = current->results.front().items;
+  const auto role = read_role(cluster_);
+  if (!role) {
+    monitor_.log_failure("read the role of the cluster", role.error());
+    return monitor_.fatal_error();
+  }
+  has_feed_ = role->feature_level >= kv::kMirrorLevel;
+  if (writers_) writers_->session->has_feed = has_feed_;
+  return role->is_primary() ? tick_on_primary(*current) : tick_on_standby(*current, *role);
+}
+
+// The status key can neither be written nor expire here, so every agent is active.
+Failure Agent::tick_on_standby(const client::TxnResult& current, const kv::MirrorStatus& role) {
+  // The mirror may replace the key, and give the id of its lease to another client.
+  const std::vector<client::Item>& items = current.results.front().items;
+  if (items.empty() || items.front().lease != lease_) lease_ = 0;
+  status_revision_ = 0;
+  if (!writers_) return start_writers(current.info.cluster);
+  writers_->recorder.check_progress(current.revision);
+  // No write of the status key shows that the backup of an idle cluster is current.
+  if (writers_->recorder.has_stored(role.head.revision) && !writers_->session->is_base_required()) {
+    const uint64_t now_ms = unix_time_ms();
+    monitor_.changes_time_ms = now_ms - std::min(now_ms, role.current_lag_ms);
+  }
+  return std::nullopt;
+}
+
+Failure Agent::tick_on_primary(const client::TxnResult& current) {
+  const std::vector<client::Item>& items = current.results.front().items;
   // This happens if the cluster is started from a copy of its disks.  It then reuses revisions.
-  if ((items.empty() ? current->revision : items.front().mod_revision) < status_revision_) {
+  if ((items.empty() ? current.revision : items.front().mod_revision) < status_revision_) {
     stop_writers();
-    return other_history(destination_, current->info.cluster, status_revision_);
+    return other_history(destination_, current.info.cluster, status_revision_);
   }
   const bool is_stalled = writers_ && writers_->session->is_stalled();
   if (!is_stalled) base_before_stall_ms_ = monitor_.base_time_ms;
   if (!items.empty() && items.front().lease != 0 && items.front().lease != lease_) {
     const HolderStatus holder(items.front().value);
     // The other agent may fail too, and the waiting changes may no longer be in the history.
-    if (!holder.is_restored_into(current->info.cluster) &&
+    if (!holder.is_restored_into(current.info.cluster) &&
         (!is_stalled || holder.base_time_ms > base_before_stall_ms_)) {
       stand_by(items.front());
       return std::nullopt;
@@ -172,21 +212,21 @@ Failure Agent::tick() {
   if (is_stalled) {
     if (lease_ != 0) monitor_.log("the files are not being stored: a standby may take over");
     release_key();
-    writers_->recorder.check_progress(current->revision);
+    writers_->recorder.check_progress(current.revision);
     return std::nullopt;
   }
   const auto written =
-      write_status(current->info.cluster, items.empty() ? 0 : items.front().mod_revision);
+      write_status(current.info.cluster, items.empty() ? 0 : items.front().mod_revision);
   if (!written && written.error().kind == client::ErrorKind::kConditionFailed) return std::nullopt;
   if (written) status_revision_ = written->revision;
   // A cluster that refuses writes, for example with a full disk, still gets its backups.
   if (!written) monitor_.log_failure("write " + key_, written.error());
   if (Failure fatal = monitor_.fatal_error()) return fatal;
   if (writers_) {
-    writers_->recorder.check_progress(current->revision);
+    writers_->recorder.check_progress(current.revision);
     return std::nullopt;
   }
-  const Failure failure = start_writers(current->info.cluster);
+  const Failure failure = start_writers(current.info.cluster);
   // The status can now report the stored files.
   if (writers_) return tick();
   release_key();
@@ -284,9 +324,10 @@ client::Result<uint64_t> Agent::resume_revision(Session& session, const Catalog&
 
 Failure Agent::start_writers(const std::string& cluster) {
   auto session = std::make_unique<Session>(options_, monitor_, cluster);
-  const Result<Catalog> listed = read_catalog(*session->destination, cluster);
+  session->has_feed = has_feed_;
+  Result<Catalog> listed = read_catalog(*session->destination, cluster);
   if (!listed) return fail_to_start(listed.status());
-  const Catalog& catalog = *listed;
+  Catalog& catalog = *listed;
   const Result<bool> needs_key =
       options_.key ? false : is_encrypted(*session->destination, catalog);
   if (!needs_key) return fail_to_start(needs_key.status());
@@ -296,6 +337,8 @@ Failure Agent::start_writers(const std::string& cluster) {
                     "destination for backups without encryption",
                     destination_, cluster));
   }
+  // The history has no revision with the time of such a file.
+  std::erase_if(catalog.changes, [](const ChangeFile& file) { return file.has_only_rules(); });
   uint64_t stored = 0;
   for (const ChangeFile& file : catalog.changes) stored = std::max(stored, file.last);
   const Result<Chain> chain = catalog.newest_chain();
@@ -358,7 +401,8 @@ std::optional<client::Error> run_agent(const AgentOptions& options, std::ostream
   Monitor monitor(options, log);
   std::unique_ptr<MetricsServer> metrics;
   if (!options.metrics_address.empty()) {
-    auto started = MetricsServer::start(options.metrics_address, monitor);
+    auto started =
+        MetricsServer::start(options.metrics_address, [&] { return monitor.metrics_text(); });
     if (!started) return local_error(started.status().message());
     metrics = std::move(*started);
   }

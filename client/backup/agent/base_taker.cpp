@@ -43,7 +43,11 @@ struct BaseDownload {
 
   ScratchFile file;
   std::optional<seal::FileWriter> encrypter;
-  wire::SnapshotFileReader reader;
+  BaseEvents events;
+  wire::SnapshotFileReader reader{[this](std::span<const wire::SnapshotPair> pairs) {
+    for (const wire::SnapshotPair& pair : pairs) events.add(pair);
+    return Status();
+  }};
 };
 
 }  // namespace
@@ -155,6 +159,7 @@ bool BaseTaker::take_base(client::Client& client, const char* reason) {
     return false;
   }
   monitor.set_base(base);
+  session_.set_base_events(download->events.end());
   monitor.log(fmt::format("stored a base ({}): revision {}, {} keys, {} bytes", reason,
                           base.revision, download->reader.keys(), base.bytes));
   return true;

@@ -10,9 +10,9 @@ namespace kvstore::backup {
 
 // Takes a base on its own thread:
 // - at the start, because the key, the users or the stored files may have changed meanwhile;
-// - at once after a gap;
+// - at once after a gap, and when the cluster begins to keep events;
 // - at each interval;
-// - after a change of users, roles or namespaces, because a watch does not report these.  Such a
+// - after a change of users, roles or namespaces, because change files may lack these.  Such a
 //   base is delayed by base_interval_min, but not beyond finish().
 class BaseTaker {
  public:

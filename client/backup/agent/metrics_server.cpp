@@ -10,38 +10,39 @@ namespace kvstore::backup {
 namespace {
 
 namespace net = Poco::Net;
+using Render = MetricsServer::Render;
 
 constexpr int kScrapesMax = 4;
 constexpr long kScrapeTimeoutSeconds = 5;
 
 struct MetricsHandler final : net::HTTPRequestHandler {
-  explicit MetricsHandler(const Monitor& source) : monitor(source) {}
+  explicit MetricsHandler(const Render& source) : render(source) {}
 
   void handleRequest(net::HTTPServerRequest& request, net::HTTPServerResponse& response) override {
     const bool is_known = request.getURI().substr(0, request.getURI().find('?')) == "/metrics";
-    const std::string body = is_known ? monitor.metrics_text() : "The only path is /metrics.\n";
+    const std::string body = is_known ? render() : "The only path is /metrics.\n";
     if (!is_known) response.setStatusAndReason(net::HTTPResponse::HTTP_NOT_FOUND);
     response.setContentType("text/plain; version=0.0.4");
     response.sendBuffer(body.data(), body.size());
   }
 
-  const Monitor& monitor;
+  const Render render;
 };
 
 struct MetricsFactory final : net::HTTPRequestHandlerFactory {
-  explicit MetricsFactory(const Monitor& source) : monitor(source) {}
+  explicit MetricsFactory(const Render& source) : render(source) {}
 
   net::HTTPRequestHandler* createRequestHandler(const net::HTTPServerRequest&) override {
-    return new MetricsHandler(monitor);
+    return new MetricsHandler(render);
   }
 
-  const Monitor& monitor;
+  const Render render;
 };
 
 class PocoMetricsServer final : public MetricsServer {
  public:
-  PocoMetricsServer(const net::ServerSocket& socket, const Monitor& monitor)
-      : server_(new MetricsFactory(monitor), threads_, socket, parameters()) {
+  PocoMetricsServer(const net::ServerSocket& socket, const Render& render)
+      : server_(new MetricsFactory(render), threads_, socket, parameters()) {
     server_.start();
   }
   ~PocoMetricsServer() override {
@@ -64,12 +65,12 @@ class PocoMetricsServer final : public MetricsServer {
 }  // namespace
 
 Result<std::unique_ptr<MetricsServer>> MetricsServer::start(const std::string& address,
-                                                            const Monitor& monitor) {
+                                                            const Render& render) {
   try {
     net::ServerSocket socket;
     socket.bind(net::SocketAddress(address), /*reuseAddress=*/true, /*reusePort=*/false);
     socket.listen();
-    return {std::make_unique<PocoMetricsServer>(socket, monitor)};
+    return {std::make_unique<PocoMetricsServer>(socket, render)};
   } catch (const Poco::Exception& error) {
     return invalid("cannot listen on '" + address + "' (" + error.displayText() +
                    "): give --metrics a free HOST:PORT");

@@ -1,17 +1,21 @@
-// Serves the metrics of an agent at /metrics, on its own threads.
+// Serves the metrics of an agent or a mirror at /metrics, on its own threads.
 #pragma once
 
+#include <functional>
 #include <memory>
+#include <string>
 
-#include "backup/agent/monitor.hpp"
+#include "base/status.hpp"
 
 namespace kvstore::backup {
 
 class MetricsServer {
  public:
-  // `address` is HOST:PORT.  `monitor` must outlive the server.
+  using Render = std::function<std::string()>;
+
+  // `address` is HOST:PORT.
   static Result<std::unique_ptr<MetricsServer>> start(const std::string& address,
-                                                      const Monitor& monitor);
+                                                      const Render& render);
   virtual ~MetricsServer() = default;
 };
 

@@ -18,7 +18,7 @@ constexpr const char* kUnreadable = "unreadable_value";
 
 constexpr const char* kCompacted =
     "revisions were compacted before they were read, so let the servers keep more history "
-    "(history.*)";
+    "(history.*), unless a standby was promoted or got a new base";
 
 // A watch omits values above 1 MiB.
 std::optional<client::Error> read_large_value(client::Client& client, const client::Change& change,
@@ -88,6 +88,11 @@ bool Recorder::flush(uint64_t revision, Clock::time_point deadline) {
   changed_.notify_all();
   return changed_.wait_until(lock, deadline, [&] { return monitor_.stored_revision >= wanted; }) &&
          is_complete;
+}
+
+bool Recorder::has_stored(uint64_t revision) {
+  const Lock lock(mutex_);
+  return position_ >= revision && !writer_ && !is_uploading_;
 }
 
 void Recorder::run_watches() {
@@ -240,23 +245,25 @@ Status Recorder::open_file() {
   Result<ScratchFile> scratch = ScratchFile::create();
   if (!scratch) return scratch.status();
   writer_ = std::make_unique<ChangeWriter>(std::move(*scratch), session_.cluster, first_,
-                                           session_.options.key);
+                                           session_.options.key, session_.has_feed);
   return Status();
 }
 
 void Recorder::close_file() {
-  const Status opened = open_file();
-  const Result<ChangeFile> file = opened.ok() ? writer_->finish(position_, time_ms_) : opened;
-  if (file) {
-    closed_ = ClosedFile{std::move(writer_), *file};
-    closed_revision_ = position_;
-    first_ = position_ + 1;
-    session_.record_delay.end();
-  } else {
-    monitor_.log_failure("record the changes", file.status().message());
-    session_.record_delay.limit(patience_of(session_.options));
-    watch_cancel_.cancel();
-  }
+  if (Status s = open_file(); !s.ok()) return rewind(first_, s);
+  closed_ = ClosedFile{std::move(writer_), {first_, position_, time_ms_}};
+  closed_revision_ = position_;
+  is_uploading_ = true;
+  first_ = position_ + 1;
+  discard_file();
+}
+
+void Recorder::rewind(uint64_t first, const Status& why) {
+  monitor_.log_failure("record the changes", why.message());
+  session_.record_delay.limit(patience_of(session_.options));
+  watch_cancel_.cancel();
+  first_ = first;
+  rules_file_end_ = 0;
   discard_file();
 }
 
@@ -268,6 +275,17 @@ void Recorder::discard_file() {
   changed_.notify_all();
 }
 
+bool Recorder::begin_rules_file() {
+  const std::vector<kv::SystemEvent>& events = rule_reader_.rules().events;
+  if (events.empty() || is_in_revision_) return false;
+  const kv::SystemEvent& newest = events.back();
+  if (newest.end == rules_file_end_ || newest.revision + 1 < first_ || newest.revision > position_)
+    return false;
+  rules_file_end_ = newest.end;
+  time_ms_ = newest.time_ms != 0 ? newest.time_ms : unix_time_ms();
+  return true;
+}
+
 void Recorder::run_uploads() {
   const std::chrono::milliseconds interval = session_.options.changes_interval;
   Lock lock(mutex_);
@@ -275,9 +293,15 @@ void Recorder::run_uploads() {
   while (!session_.is_stopped()) {
     changed_.wait_until(lock, due, [&] { return is_urgent_ || session_.is_stopped(); });
     due = Clock::now() + interval;
+    if (!writer_ && !is_urgent_) {
+      lock.unlock();
+      rule_reader_.read();
+      lock.lock();
+    }
     const bool is_urgent = std::exchange(is_urgent_, false);
-    if (!has_revisions()) continue;
-    if (!writer_ && !is_urgent && Clock::now() < last_file + kIdleIntervals * interval) {
+    if (!has_revisions() && !begin_rules_file()) continue;
+    const bool is_empty = !writer_ && rule_reader_.rules().events.empty();
+    if (is_empty && !is_urgent && Clock::now() < last_file + kIdleIntervals * interval) {
       // Only status keys have changed, so the stored files still have all data.
       if (!is_in_revision_ && !session_.is_base_required()) monitor_.changes_time_ms = time_ms_;
       continue;
@@ -287,12 +311,28 @@ void Recorder::run_uploads() {
     changed_.wait(lock, [&] { return !must_close_ || session_.is_stopped(); });
     if (const std::optional<ClosedFile> closed = std::exchange(closed_, std::nullopt)) {
       lock.unlock();
-      upload(*closed);
+      const Status completed = complete(*closed);
+      if (completed.ok()) upload(*closed);
       lock.lock();
+      if (!completed.ok()) rewind(closed->file.first, completed);
+      is_uploading_ = false;
       last_file = Clock::now();
       changed_.notify_all();
     }
   }
+}
+
+Status Recorder::complete(const ClosedFile& closed) {
+  ChangeWriter& writer = *closed.writer;
+  if (writer.with_rules()) {
+    // The file is closed, so this finds every event that precedes one of its revisions.
+    rule_reader_.read();
+    if (Status s = writer.add_rules(rule_reader_.rules()); !s.ok()) return s;
+  }
+  if (Status s = writer.finish(closed.file.last, closed.file.time_ms).status(); !s.ok()) return s;
+  if (writer.with_rules()) rule_reader_.rules().drop_before(closed.file.last);
+  session_.record_delay.end();
+  return Status();
 }
 
 void Recorder::upload(const ClosedFile& closed) {

@@ -4,14 +4,15 @@
 #include <thread>
 
 #include "backup/agent/lease_ttls.hpp"
+#include "backup/agent/rule_reader.hpp"
 #include "backup/agent/session.hpp"
 #include "backup/change_file.hpp"
 
 namespace kvstore::backup {
 
-// The watch thread appends to the open file.  The upload thread closes it at each interval, and
-// stores it.  While the destination is slow, the open file grows.  When it is full, the watch
-// waits, and the changes stay in the history of the cluster.
+// The watch thread appends to the open file.  The upload thread closes it at each interval, adds
+// the rules, and stores it.  While the destination is slow, the open file grows.  When it is full,
+// the watch waits, and the changes stay in the history of the cluster.
 //
 // Before each new connection of the watch, the history of the cluster is checked.
 //
@@ -28,6 +29,8 @@ class Recorder {
   void check_progress(uint64_t revision);
   // Stores everything up to `revision`.  Returns false if that is not done at `deadline`.
   bool flush(uint64_t revision, Clock::time_point deadline);
+  // Returns true if no change of a key up to `revision` remains to be stored.
+  bool has_stored(uint64_t revision);
 
  private:
   using Lock = std::unique_lock<std::mutex>;
@@ -46,12 +49,17 @@ class Recorder {
   Failure skip_gap(client::Client& reader, const std::string& reason);
 
   void run_uploads();
+  Status complete(const ClosedFile& closed);
   void upload(const ClosedFile& closed);
 
   // These require the mutex.
   Status open_file();
   void close_file();
   void discard_file();
+  // Makes the watch read the revisions from `first` on again.
+  void rewind(uint64_t first, const Status& why);
+  // Returns true if a file is needed for rules that no revision has followed, and sets its time.
+  bool begin_rules_file();
   // Returns true if the open file can be closed.
   bool has_revisions() const { return position_ >= first_ && time_ms_ != 0; }
 
@@ -61,6 +69,9 @@ class Recorder {
   // Watch thread only.
   LeaseTtls leases_;
   std::optional<ChangeFile> last_seen_;  // the newest revision that a watch delivered, and its time
+
+  // Upload thread only.
+  RuleReader rule_reader_{session_};
 
   std::mutex mutex_;
   std::condition_variable changed_;
@@ -73,8 +84,10 @@ class Recorder {
   bool must_close_ = false;               // the watch thread closes it at the end of the revision
   std::optional<ClosedFile> closed_;      // waits for the upload thread
   uint64_t closed_revision_ = 0;          // the end of the last file that was closed
+  uint64_t rules_file_end_ = 0;           // the end of the event of the last begin_rules_file()
   client::CancelToken watch_cancel_;      // ends the current watch
   bool is_recording_ = false;             // the watch thread is busy with a change
+  bool is_uploading_ = false;             // a closed file has not been stored yet
   bool is_flushing_ = false;              // flush() waits for position_
   uint64_t awaited_revision_ = 0;         // see check_progress(); 0: none
   Clock::time_point awaited_since_;

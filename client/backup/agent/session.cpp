@@ -20,6 +20,7 @@ Session::Session(const AgentOptions& agent_options, Monitor& agent_monitor, std:
 client::Result<client::Client> Session::connect(size_t first_server) const {
   client::ClientOptions own = options.client;
   own.cluster = cluster;
+  own.read_from = client::ReadFrom::kAny;  // the nearest server may be the one that has stalled
   const auto first = static_cast<std::ptrdiff_t>(first_server % own.servers.size());
   std::rotate(own.servers.begin(), own.servers.begin() + first, own.servers.end());
   auto client = client::Client::create(own);

@@ -51,6 +51,10 @@ class Session {
   // Returns a client of this cluster whose calls end at stop().  It tries the server with the index
   // `first_server` first.  Fails if the TLS files have become unreadable.
   client::Result<client::Client> connect(size_t first_server = 0) const;
+  // Makes the calls of such a client also end at `deadline`.
+  void limit_calls(client::Client& client, Clock::time_point deadline) const {
+    client.limit_calls({.deadline = deadline, .cancel = cancel_});
+  }
 
   // Each makes one attempt to store a file.  The session stalls if that takes too long, or if it
   // fails and no other attempt succeeds soon.
@@ -71,8 +75,15 @@ class Session {
 
   // Records that the changes up to `revision` are incomplete.
   void require_base(uint64_t revision);
+  // Records that the events before `offset` are incomplete.
+  void require_events(uint64_t offset) { required_events_ = offset; }
+  // Sets BaseEvents::end() of the base that was just stored.
+  void set_base_events(std::optional<uint64_t> end) { base_events_ = end ? *end + 1 : 0; }
   // Returns true if no base continues into the changes that are being recorded.
-  bool is_base_required() const { return monitor.base_revision < required_revision_; }
+  bool is_base_required() const {
+    return monitor.base_revision < required_revision_ ||
+           (has_feed && base_events_ <= required_events_);
+  }
   // Returns true if files have been waiting for so long that another agent should take over.
   bool is_stalled() const {
     return record_delay.is_exceeded() || changes_delay_.is_exceeded() || base_delay.is_exceeded();
@@ -84,6 +95,7 @@ class Session {
   const std::unique_ptr<Destination> destination;
   Delay record_delay;  // of the open change file in TMPDIR
   Delay base_delay;
+  std::atomic<bool> has_feed{false};  // the cluster has reached kv::kMirrorLevel
 
  private:
   Status store(const std::string& name, const ScratchFile& file, Delay* delay,
@@ -92,6 +104,9 @@ class Session {
   Delay changes_delay_;
   const client::CancelToken cancel_;
   std::atomic<uint64_t> required_revision_{1};  // every base has at least revision 1
+  std::atomic<uint64_t> required_events_{0};
+  // Events that begin at any lower offset continue the last base.  The first base is always taken.
+  std::atomic<uint64_t> base_events_{UINT64_MAX};
   std::mutex mutex_;
   std::condition_variable changed_;
 };

@@ -75,6 +75,8 @@ class Batch {
   void drop_loaded();
   // Changes not written yet, in the order in which they take effect.
   std::vector<WriteOp>& ops() { return ops_; }
+  // The index in ops() of the first change of the current entry.
+  size_t entry_begin() const { return counted_ops_; }
   MachineRecord& machine() { return machine_; }
 
   // The feature level of the cluster at the current entry.  A command's effect may depend on it.

@@ -62,6 +62,7 @@ const LeaseRecord* Leases::find(uint64_t id) const {
 
 // Returns BUSY unless one more lease or TTL may be created.
 Status Leases::check_room() const {
+  if (holder_.is_unlimited) return Status();
   const uint64_t used = leases_.size() + created_ - removed_;
   if (used >= leases_max_) return too_many(leases_max_);
   // A TTL may always replace another, or a user at the limit could not keep keys alive.
@@ -100,11 +101,14 @@ Status Leases::grant(const LeaseGrant& grant, uint64_t generation, uint64_t owne
     return Status(Code::kConflict, fmt::format("lease {} already exists", grant.id),
                   Reason::kLeaseExists);
   if (Status s = check_room(); !s.ok()) return s;
-  const LeaseRecord lease{grant.ttl_ms, generation, false, owner};
-  insert(grant.id, lease);
-  ops->push_back(put(lease_key(grant.id), encode_lease(lease)));
-  note(to_change(grant.id, lease));
+  add(grant.id, {grant.ttl_ms, generation, false, owner}, ops);
   return Status();
+}
+
+void Leases::add(uint64_t id, const LeaseRecord& lease, std::vector<WriteOp>* ops) {
+  insert(id, lease);
+  ops->push_back(put(lease_key(id), encode_lease(lease)));
+  note(to_change(id, lease));
 }
 
 void Leases::remove(uint64_t id, std::vector<WriteOp>* ops) {

@@ -28,6 +28,7 @@ class Leases {
   struct Holder {
     uint64_t user = 0;  // 0: only `leases_max` applies
     bool is_writer = false;
+    bool is_unlimited = false;  // not even `leases_max` applies
   };
 
   explicit Leases(uint64_t leases_max = kLeasesMax) : leases_max_(leases_max) {}
@@ -44,6 +45,8 @@ class Leases {
   // Creates a lease.  Fails without effect with INVALID, CONFLICT or BUSY.
   Status grant(const LeaseGrant& grant, uint64_t generation, uint64_t owner,
                std::vector<WriteOp>* ops);
+  // Creates a lease whose id is free, without any check.
+  void add(uint64_t id, const LeaseRecord& lease, std::vector<WriteOp>* ops);
   // Removes a lease that has no keys left.
   void remove(uint64_t id, std::vector<WriteOp>* ops);
   // Marks a lease that still has keys as ending, so that it accepts no new ones.

@@ -70,6 +70,26 @@ Status Namespaces::run(const StoreQuota& quota) {
   return Status();
 }
 
+Status Namespaces::adopt(Bytes key, Bytes value) {
+  const Bytes prefix = key.substr(kNamespacePrefix.size());
+  auto at = std::ranges::lower_bound(all_, prefix, {}, &Namespace::prefix);
+  const bool exists = at != all_.end() && at->prefix == prefix;
+  if (value.empty()) {
+    if (!exists) return namespace_not_found(prefix);
+    batch_.ops().push_back({WriteOp::Kind::kDelete, kTableSystem, std::string(key), {}});
+    all_.erase(at);
+    return Status();
+  }
+  std::vector<Namespace> decoded;
+  Status status = append_namespace(key, value, &decoded);
+  if (status.ok() && !exists) status = check_new(at, prefix);
+  if (!status.ok()) return status;
+  if (!exists) at = all_.emplace(at);
+  *at = decoded.front();
+  write(*at);
+  return Status();
+}
+
 // `at` is the first namespace whose prefix is above the new one.
 Status Namespaces::check_new(Position at, Bytes prefix) {
   const Position other = at != all_.end() && at->prefix.starts_with(prefix) ? at : find(prefix);
@@ -142,10 +162,10 @@ void Namespaces::add_usage(Namespace* space, Bytes key, std::optional<uint64_t> 
   }
 }
 
-Status Namespaces::settle() {
+Status Namespaces::settle(bool enforces) {
   Status status;
   for (const auto& [space, keys, bytes] : counted_) {
-    if (!limits_.enforces_policies) break;
+    if (!enforces) break;
     const Bytes prefix = space->prefix;
     if (status.ok()) status = check_quota(prefix, "keys", space->keys, keys, space->keys_max);
     if (status.ok()) status = check_quota(prefix, "bytes", space->bytes, bytes, space->bytes_max);

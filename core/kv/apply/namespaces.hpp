@@ -18,17 +18,21 @@ class Namespaces {
 
   Status load(View& view);
   bool empty() const { return all_.empty() && store_.version == 0; }
+  size_t size() const { return all_.size(); }
   const StoreUsage& store_usage() const { return store_; }
 
   // Returns an error only if the store failed.  Other outcomes are in *result.
   Status run(const NamespaceChange& change, CommandResult* result);
   Status run(const StoreQuota& quota);
+  // Takes over a record of a standby's source, with its usage.  An empty `value` removes it.
+  // Returns the outcome.
+  Status adopt(Bytes key, Bytes value);
 
   // `before` and `after` are the sizes of the value, or nothing if the key does not exist.
   void count(Bytes key, std::optional<uint64_t> before, std::optional<uint64_t> after);
   // Adds the counted changes to the usage and writes it.  If a number grows and is then above its
-  // quota, discards them all and returns NO_SPACE with kQuotaExceeded.
-  Status settle();
+  // quota, discards them all and returns NO_SPACE with kQuotaExceeded, if it `enforces` quotas.
+  Status settle(bool enforces);
 
  private:
   using Position = std::vector<Namespace>::iterator;

@@ -4,7 +4,9 @@
 
 #include <fmt/format.h>
 
+#include "kv/auth/records.hpp"
 #include "kv/commands/command_codec.hpp"
+#include "kv/records/namespace_records.hpp"
 #include "kv/records/record.hpp"
 #include "kv/records/system_records.hpp"
 
@@ -43,11 +45,12 @@ Result<uint64_t> unused_upload_id(Store* store, uint64_t id) {
 
 }  // namespace
 
-Result<Replayer> Replayer::open(Store* store, const ReplayLimits& limits) {
+Result<Replayer> Replayer::open(Store* store, const ReplayLimits& limits, Bytes session_secret) {
   // The original cluster has accepted these writes, under rules and quotas that are unknown here.
   Limits unlimited;
   unlimited.enforces_policies = false;
   unlimited.leases_max = unlimited.open_uploads_max = UINT64_MAX;
+  unlimited.namespace_scan_keys_max = unlimited.namespace_scan_bytes_max = UINT64_MAX;
   auto machine = StateMachine::open(store, kFeatureLevelMax, unlimited);
   if (!machine) return machine.status();
   auto view = store->open_view();
@@ -57,6 +60,7 @@ Result<Replayer> Replayer::open(Store* store, const ReplayLimits& limits) {
 
   Replayer replayer(store, limits);
   replayer.machine_ = std::move(*machine);
+  replayer.session_secret_ = session_secret;
   replayer.term_ = mark->term;
   replayer.revision_ = replayer.machine_->revision();
   const LeaseChanges leases = replayer.machine_->take_lease_changes();
@@ -114,6 +118,14 @@ Status Replayer::add(const PastChange& change) {
   return Status();
 }
 
+Status Replayer::add_event(const SystemEvent& event) {
+  if (Status s = end_revision(); !s.ok()) return s;
+  if (event.concerns(auth::kPrefix) && !event.has_all_rules) return change_rules(event);
+  if (event.concerns(kNamespacePrefix) && event.keys.size() == 1)
+    return change_namespace(event.keys.front(), event.values.front());
+  return corrupt(fmt::format("an event after revision {} is of an unknown kind", event.revision));
+}
+
 Status Replayer::finish(uint64_t revision) {
   if (Status s = end_revision(); !s.ok()) return s;
   if (Status s = end_unused_leases(); !s.ok()) return s;
@@ -132,6 +144,33 @@ Status Replayer::begin_revision(uint64_t revision) {
 
 Status Replayer::end_revision() {
   return txn_.then_ops.empty() ? Status() : queue(std::exchange(txn_, {}), revision_);
+}
+
+// The change keeps its revision of the rules, so the state machine detects a missing one.
+Status Replayer::change_rules(const SystemEvent& event) {
+  auth::Change change;
+  for (size_t i = 0; i < event.keys.size(); i++) {
+    if (event.values[i].empty()) {
+      change.deletes.push_back(event.keys[i]);
+    } else if (event.keys[i] != auth::kSettingsKey) {
+      change.puts.emplace_back(event.keys[i], event.values[i]);
+    } else {
+      Result<auth::Settings> settings = auth::decode_settings(event.values[i]);
+      if (!settings) return settings.status();
+      settings->session_secret = session_secret_;
+      change.base_revision = settings->revision - 1;
+      change.puts.push_back(encode(*settings));
+    }
+  }
+  return queue(change);
+}
+
+Status Replayer::change_namespace(Bytes key, Bytes value) {
+  const std::string prefix(key.substr(kNamespacePrefix.size()));
+  if (value.empty()) return queue(NamespaceChange{.prefix = prefix, .remove = true});
+  std::vector<Namespace> decoded;
+  if (Status s = append_namespace(key, value, &decoded); !s.ok()) return s;
+  return queue(NamespaceChange{prefix, false, decoded.front().keys_max, decoded.front().bytes_max});
 }
 
 Status Replayer::provide_lease(uint64_t id, uint64_t ttl_ms) {

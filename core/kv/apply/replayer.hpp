@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "kv/apply/state_machine.hpp"
+#include "kv/mirror/feed.hpp"
 
 namespace kvstore::kv {
 
@@ -45,11 +46,16 @@ struct ReplayLimits {
 // Errors: those of the store; CORRUPT if the changes do not continue the state.
 class Replayer {
  public:
-  static Result<Replayer> open(Store* store, const ReplayLimits& limits = {});
+  // Events have no session secret, so replayed access rules get `session_secret`.
+  static Result<Replayer> open(Store* store, const ReplayLimits& limits = {},
+                               Bytes session_secret = {});
 
   // Adds the next part of the next change's value.  All parts but the last have kPartBytes.
   Status add_part(Bytes part);
   Status add(const PastChange& change);
+  // Repeats a change of the access rules or of a namespace.  Neither restricts the changes of keys,
+  // so the events may follow all of them.
+  Status add_event(const SystemEvent& event);
   // Applies the remaining changes, and bumps the revision to `revision`.  The commands continue the
   // store's applied mark in the same term.  Does not sync the store.
   Status finish(uint64_t revision);
@@ -67,6 +73,8 @@ class Replayer {
 
   Status begin_revision(uint64_t revision);
   Status end_revision();
+  Status change_rules(const SystemEvent& event);
+  Status change_namespace(Bytes key, Bytes value);
   Status provide_lease(uint64_t id, uint64_t ttl_ms);
   Result<bool> has_keys(uint64_t lease);
   Status end_unused_leases();
@@ -76,6 +84,7 @@ class Replayer {
 
   Store* store_;
   ReplayLimits limits_;
+  std::string session_secret_;
   std::unique_ptr<StateMachine> machine_;
   uint64_t term_ = 0;
   uint64_t revision_ = 0;

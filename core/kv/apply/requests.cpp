@@ -103,6 +103,20 @@ std::string encode_stored(const Txn& txn, const CommandResult& result) {
 
 }  // namespace
 
+Result<RequestRecord> decode_copied_request(Bytes bytes) {
+  Result<RequestRecord> record = decode_request(bytes);
+  if (!record) return record;
+  const Result<CommandResult> result = decode_result(record->result);
+  if (result && result->code == Code::kOk && result->revision <= kRevisionMax &&
+      revision_of_result(record->result) && bytes.size() <= kPartBytes)
+    return record;
+  return corrupt("request record: invalid result");
+}
+
+bool is_request_of_user(const RequestRecord& record) {
+  return user_of(record.principal) != 0;
+}
+
 Requests::Requests(Store* store, const RequestLimits& limits) : store_(*store), limits_(limits) {
   KVS_ASSERT(limits.records_max >= 2);
 }
@@ -123,10 +137,7 @@ Status Requests::load(View& view) {
 }
 
 Status Requests::load_dropped(View& view) {
-  Result<uint64_t> revision = uint64_t{0};
-  const Status read = view.get(kTableSystem, kDroppedRequestsKey,
-                               [&](Bytes bytes) { revision = decode_dropped_requests(bytes); });
-  if (!read.ok() && read.code() != Code::kNotFound) return read;
+  Result<uint64_t> revision = read_system(view, kDroppedRequestsKey, decode_dropped_requests);
   if (!revision) return revision.status();
   dropped_revision_ = *revision;
   user_dropped_.clear();
@@ -198,7 +209,9 @@ void Requests::take(uint64_t number, Bytes stored, Status* record_status) {
     return;
   }
   const auto it = named_.find(name_of(record->principal, record->id));
-  if (it == named_.end()) return;
+  // A standby may still have a result whose id its source has used again.
+  if (it == named_.end() || it->second.number > number) return;
+  found_.erase(it->second.number);
   it->second = {number, std::string(stored)};
   found_.emplace(number, &it->second);
 }
@@ -269,8 +282,20 @@ void Requests::remove_old(uint64_t now_ms, uint64_t room, uint32_t feature_level
     ops->push_back({WriteOp::Kind::kPut, kTableSystem, user_dropped_key(user),
                     encode_dropped_requests(revision)});
   }
-  if (dropped <= dropped_revision_ || feature_level < kRequestRevisionLevel) return;
-  dropped_revision_ = dropped;
+  if (feature_level >= kRequestRevisionLevel) drop_up_to(dropped, ops);
+}
+
+void Requests::adopt(const RequestRecord& record, std::vector<WriteOp>* ops) {
+  remove_old(record.time_ms, 1, kMirrorLevel, ops);
+  ops->push_back(
+      {WriteOp::Kind::kPut, kTableSystem, request_key(next_number_), encode_request(record)});
+  const Status added = add(next_number_, record);
+  KVS_ASSERT(added.ok());
+}
+
+void Requests::drop_up_to(uint64_t revision, std::vector<WriteOp>* ops) {
+  if (revision <= dropped_revision_) return;
+  dropped_revision_ = revision;
   ops->push_back({WriteOp::Kind::kPut, kTableSystem, std::string(kDroppedRequestsKey),
                   encode_dropped_requests(dropped_revision_)});
 }

@@ -22,6 +22,11 @@ inline constexpr uint64_t kRequestsRemovedMax = 4;
 // The feature level from which the highest revision of any dropped result is recorded.
 inline constexpr uint32_t kRequestRevisionLevel = kFeatureLevelMin + 1;
 
+// Like decode_request(), for a record from another cluster.  Also checks its size and its result.
+Result<RequestRecord> decode_copied_request(Bytes bytes);
+// Returns true if the result is stored under a user.
+bool is_request_of_user(const RequestRecord& record);
+
 // Lifecycle: one per state machine.  For each batch, call begin_batch(), name() for every id, and
 // fetch().  For each command, call deduplicate(), or execute it and call remove_old() and keep().
 //
@@ -71,6 +76,12 @@ class Requests {
   void keep(const Txn& txn, const Sender& sender, const CommandResult& result, uint64_t now_ms,
             std::vector<WriteOp>* ops);
 
+  // Stores a result of a standby's source, from decode_copied_request().
+  void adopt(const RequestRecord& record, std::vector<WriteOp>* ops);
+  // Records that results up to this revision may be missing.
+  void drop_up_to(uint64_t revision, std::vector<WriteOp>* ops);
+
+  uint64_t last_number() const { return next_number_ - 1; }
   uint64_t count() const { return numbers_.size(); }
   // The highest revision among the dropped results that may have been this user's.
   uint64_t dropped_revision(uint64_t user) const;

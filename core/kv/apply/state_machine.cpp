@@ -14,6 +14,7 @@
 #include "kv/apply/txn_executor.hpp"
 #include "kv/apply/uploads.hpp"
 #include "kv/commands/command_codec.hpp"
+#include "kv/mirror/standby.hpp"
 #include "kv/read/reader.hpp"
 
 namespace kvstore::kv {
@@ -65,6 +66,18 @@ Leases::Holder holder_of(const auth::Rules& rules, const Requests::Sender& sende
   return {user->number, rules.is_writer(*user)};
 }
 
+// Returns the prefix of the system records whose changes by this command are an event, or "".
+Bytes event_prefix_of(const Command& command) {
+  if (std::holds_alternative<LeaseGrant>(command) || std::holds_alternative<LeaseEnd>(command))
+    return kLeasePrefix;
+  if (std::holds_alternative<auth::Change>(command)) return auth::kPrefix;
+  return std::holds_alternative<NamespaceChange>(command) ? kNamespacePrefix : Bytes();
+}
+
+bool is_mirror_entry(const LogEntry& entry) {
+  return entry.kind == LogEntry::Kind::kCommand && is_mirror_command(entry.data);
+}
+
 }  // namespace
 
 struct StateMachine::Impl {
@@ -81,7 +94,10 @@ struct StateMachine::Impl {
         compactor(&batch, &uploads),
         lease_revoker(&batch, &leases, &txns, limits),
         requests(opened, limits.requests),
-        access(&batch, &uploads, &leases, limits) {}
+        access(&batch, &uploads, &leases, limits),
+        standby({batch, uploads, leases, namespaces, requests, events, rules,
+                 std::bind_front(&Impl::change_rules, this)},
+                std::bind_front(&StateMachine::begin_replace, machine)) {}
 
   Status load();
   Status apply(std::span<const LogEntry> entries, std::vector<CommandResult>* results);
@@ -96,9 +112,11 @@ struct StateMachine::Impl {
   Status change_catalog(CatalogChange* change);
   void set_rules(auth::RulesPtr next);
   Status check_supported(const char* what, uint32_t level) const;
-  Status execute(size_t i, uint64_t index, uint64_t now_ms, const Requests::Sender& sender,
+  Status compact(const Compact& command, CommandResult* result);
+  Status run_mirror(const MirrorCommand& command, const MirrorEntry& entry, CommandResult* result);
+  Status execute(size_t i, const LogEntry& entry, uint64_t now_ms, const Requests::Sender& sender,
                  CommandResult* result);
-  Status apply_command(size_t i, uint64_t index, CommandResult* result);
+  Status apply_command(size_t i, const LogEntry& entry, CommandResult* result);
   Status apply_all(std::span<const LogEntry> entries, std::vector<CommandResult>* results);
 
   // A decoded log entry.
@@ -123,6 +141,8 @@ struct StateMachine::Impl {
   AccessCheck access;
   auth::RulesPtr rules;  // at the current entry
   CatalogRecordPtr catalog;
+  EventLog events;
+  Standby standby;
   std::vector<Planned> planned;
   std::vector<uint32_t> slots;
   std::vector<uint64_t> lookups;
@@ -143,6 +163,8 @@ Status StateMachine::Impl::load() {
   if (Status s = leases.load(**view); !s.ok()) return s;
   if (Status s = namespaces.load(**view); !s.ok()) return s;
   if (Status s = requests.load(**view); !s.ok()) return s;
+  if (Status s = events.load(**view); !s.ok()) return s;
+  if (Status s = standby.load(**view); !s.ok()) return s;
   Result<auth::RulesPtr> loaded = auth::Rules::load(view->get());
   if (!loaded) return loaded.status();
   set_rules(std::move(*loaded));
@@ -196,6 +218,8 @@ Status StateMachine::Impl::plan() {
     if (auto* txn = std::get_if<Txn>(&p.decoded.command)) {
       p.first_slot = slots.size();
       TxnExecutor::plan(*txn, &batch, &slots);
+      // A standby only reads, and stores no results of its own.
+      if (!standby.state()->is_primary()) txn->request.reset();
       if (txn->request) requests.name(*txn->request, p.decoded.caller.user);
     } else if (auto* part = std::get_if<UploadPart>(&p.decoded.command)) {
       if (uploads.needs_lookup(*part)) lookups.push_back(part->upload_id);
@@ -272,7 +296,22 @@ Status StateMachine::Impl::check_supported(const char* what, uint32_t level) con
                             what, level, feature_level_max));
 }
 
-Status StateMachine::Impl::execute(size_t i, uint64_t index, uint64_t now_ms,
+Status StateMachine::Impl::compact(const Compact& command, CommandResult* result) {
+  if (Status s = compactor.run(command, result); !s.ok() || result->code != Code::kOk) return s;
+  const Result<View*> view = batch.view();
+  if (!view) return view.status();
+  return events.compact(**view, batch.machine().oldest_watchable(), &batch.ops());
+}
+
+Status StateMachine::Impl::run_mirror(const MirrorCommand& command, const MirrorEntry& entry,
+                                      CommandResult* result) {
+  if (Status s = standby.run(command, entry, result); !s.ok() || !owner.replacing_) return s;
+  if (Status s = load(); !s.ok()) return s;
+  owner.replacing_.store(false);
+  return Status();
+}
+
+Status StateMachine::Impl::execute(size_t i, const LogEntry& entry, uint64_t now_ms,
                                    const Requests::Sender& sender, CommandResult* result) {
   Planned& p = planned[i];
   MachineRecord& machine = batch.machine();
@@ -288,10 +327,10 @@ Status StateMachine::Impl::execute(size_t i, uint64_t index, uint64_t now_ms,
     uploads.remove(abort->upload_id, &batch.ops());
   } else if (auto* sweep = std::get_if<SweepUploads>(&command)) {
     uploads.sweep(sweep->idle_before_ms, &batch.ops());
-  } else if (auto* compact = std::get_if<Compact>(&command)) {
-    if (Status s = compactor.run(*compact, result); !s.ok()) return s;
+  } else if (auto* compaction = std::get_if<Compact>(&command)) {
+    if (Status s = compact(*compaction, result); !s.ok()) return s;
   } else if (auto* grant = std::get_if<LeaseGrant>(&command)) {
-    result->set_status(leases.grant(*grant, index, sender.user, &batch.ops()));
+    result->set_status(leases.grant(*grant, entry.index, sender.user, &batch.ops()));
   } else if (auto* end = std::get_if<LeaseEnd>(&command)) {
     if (Status s = lease_revoker.run(*end, result); !s.ok()) return s;
   } else if (auto* raise = std::get_if<RaiseLevel>(&command)) {
@@ -307,13 +346,21 @@ Status StateMachine::Impl::execute(size_t i, uint64_t index, uint64_t now_ms,
     result->set_status(change_catalog(keyspaces));
   } else if (auto* store_quota = std::get_if<StoreQuota>(&command)) {
     if (Status s = namespaces.run(*store_quota); !s.ok()) return s;
+  } else if (auto* step = std::get_if<MirrorCommand>(&command)) {
+    return run_mirror(
+        *step, {entry.term, entry.index, now_ms, p.decoded.unix_time_ms, step->session_secret},
+        result);
   } else {
-    static_assert(std::variant_size_v<Command> == 14);  // Checkpoint: nothing to do
+    static_assert(std::variant_size_v<Command> == 15);  // Checkpoint: nothing to do
   }
+  if (const Bytes prefix = event_prefix_of(command);
+      !prefix.empty() && batch.feature_level() >= kMirrorLevel)
+    events.record(prefix, batch.entry_begin(), machine.revision, p.decoded.unix_time_ms,
+                  &batch.ops());
   return Status();
 }
 
-Status StateMachine::Impl::apply_command(size_t i, uint64_t index, CommandResult* result) {
+Status StateMachine::Impl::apply_command(size_t i, const LogEntry& entry, CommandResult* result) {
   const DecodedCommand& decoded = planned[i].decoded;
   const uint64_t now_ms = std::max(batch.machine().newest_time_ms, decoded.leader_time_ms);
   const Requests::Sender sender{decoded.caller.user, rules->mode() == auth::Mode::kOn};
@@ -322,13 +369,17 @@ Status StateMachine::Impl::apply_command(size_t i, uint64_t index, CommandResult
   if (sender.auth_on && checks_access) {
     if (Status s = access.run(*rules, decoded, &refusal); !s.ok()) return s;
   }
+  if (refusal.ok()) refusal = standby.check(decoded.command);
+  const auto* txn = std::get_if<Txn>(&decoded.command);
   if (!refusal.ok()) {
     result->set_status(refusal);
-  } else if (Status s = execute(i, index, now_ms, sender, result); !s.ok()) {
+    if (txn != nullptr && refusal.reason() == Reason::kStandby) txns.drop_uploads(*txn);
+  } else if (Status s = execute(i, entry, now_ms, sender, result); !s.ok()) {
     return s;
   }
   batch.machine().newest_time_ms = now_ms;
-  const auto* txn = std::get_if<Txn>(&decoded.command);
+  // A base is already stored with the mark of this entry, so nothing may follow it.
+  if (std::holds_alternative<MirrorCommand>(decoded.command)) return Status();
   // Do this last, because the command may have flushed the batch.
   const bool keep =
       txn != nullptr && txn->request && result->code == Code::kOk && !result->replayed;
@@ -345,7 +396,7 @@ Status StateMachine::Impl::apply_all(std::span<const LogEntry> entries,
   for (size_t i = 0; i < entries.size(); i++) {
     CommandResult& result = results->emplace_back();
     if (planned[i].is_command) {
-      if (Status s = apply_command(i, entries[i].index, &result); !s.ok()) return s;
+      if (Status s = apply_command(i, entries[i], &result); !s.ok()) return s;
     } else if (entries[i].kind == LogEntry::Kind::kConfiguration) {
       batch.set_configuration(entries[i].data);
     }
@@ -363,9 +414,14 @@ Status StateMachine::Impl::apply(std::span<const LogEntry> entries,
   if (!apply_status.ok()) return apply_status;
   if (entries.empty()) return Status();
   results->reserve(entries.size());
-  apply_status = apply_all(entries, results);
-  batch.begin();
-  planned.clear();
+  // A mirror's step is a batch of its own, because it can change whatever plan() has read.
+  while (!entries.empty() && apply_status.ok()) {
+    const auto end = std::max(std::ranges::find_if(entries, is_mirror_entry), entries.begin() + 1);
+    apply_status = apply_all({entries.begin(), end}, results);
+    entries = {end, entries.end()};
+    batch.begin();
+    planned.clear();
+  }
   return apply_status;
 }
 
@@ -408,6 +464,14 @@ const CatalogRecordPtr& StateMachine::catalog() const {
   return impl_->catalog;
 }
 
+uint64_t StateMachine::base_bytes() const {
+  return mirror()->follows() ? impl_->uploads.largest_bytes() : 0;
+}
+
+const MirrorStatePtr& StateMachine::mirror() const {
+  return impl_->standby.state();
+}
+
 LeaseChanges StateMachine::take_lease_changes() {
   return impl_->leases.take_changes();
 }
@@ -417,10 +481,8 @@ Status StateMachine::refresh_rules(View* view, auth::RulesPtr* known) const {
   if (*known == nullptr || (*known)->revision() < rules_revision()) *known = rules();
   if (!replacing) return Status();
   // Loading all rules is slow, so look at their revision first.
-  Result<auth::Settings> settings = auth::Settings();
-  const Status read = view->get(kTableSystem, auth::kSettingsKey,
-                                [&](Bytes bytes) { settings = auth::decode_settings(bytes); });
-  if (!read.ok() && read.code() != Code::kNotFound) return read;
+  const Result<auth::Settings> settings =
+      read_system(*view, auth::kSettingsKey, auth::decode_settings);
   if (!settings || settings->revision <= (*known)->revision()) return settings.status();
   Result<auth::RulesPtr> stored = auth::Rules::load(view);
   if (stored) *known = *stored;

@@ -25,6 +25,7 @@
 namespace kvstore::kv {
 
 class KeyObserver;
+struct MirrorState;
 
 struct LogEntry {
   enum class Kind : uint8_t { kNoop, kCommand, kConfiguration };
@@ -63,6 +64,9 @@ class StateMachine {
   // As of the last successful apply() or reload().
   const Progress& progress() const { return progress_; }
   const CatalogRecordPtr& catalog() const;
+  const std::shared_ptr<const MirrorState>& mirror() const;
+  // The size of the largest upload that may become a base.
+  uint64_t base_bytes() const;
 
   // The following are [any-thread].
   uint64_t revision() const { return revision_.load(std::memory_order_acquire); }

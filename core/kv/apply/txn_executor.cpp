@@ -141,7 +141,7 @@ bool TxnExecutor::charge_quotas() {
     if (slot != nullptr && slot->present) after = slot->record.value_bytes;
     namespaces_.count(slot != nullptr ? slot->key : Bytes(s.key), before, after);
   }
-  Status status = namespaces_.settle();
+  Status status = namespaces_.settle(limits_.enforces_policies);
   return status.ok() || reject(std::move(status));
 }
 

@@ -50,6 +50,12 @@ const UploadRecord* Uploads::find(uint64_t id) const {
   return it == open_.end() ? nullptr : &it->second;
 }
 
+uint64_t Uploads::largest_bytes() const {
+  uint64_t largest = 0;
+  for (const auto& [id, upload] : open_) largest = std::max(largest, upload.bytes);
+  return largest;
+}
+
 uint64_t Uploads::oldest_ms() const {
   uint64_t oldest = 0;
   for (const auto& [id, upload] : open_) {

@@ -25,6 +25,7 @@ class Uploads {
   uint64_t count() const { return open_.size(); }
   // The oldest last_time_ms; 0 without uploads.
   uint64_t oldest_ms() const;
+  uint64_t largest_bytes() const;
 
   // An id whose parts belong to a value must not be reopened by a late duplicate of its first part,
   // or a sweep would delete the value.  Ids that a batch may open are therefore looked up in table

@@ -28,6 +28,10 @@ constexpr std::pair<Bytes, Need> kVerbNeeds[] = {
     {"admin.snapshot", Need::kMaintain},
     {"auth.ticket", Need::kBackup},
     {"namespace.list", Need::kBackup},
+    {"mirror.status", Need::kUser},
+    {"mirror.feed", Need::kBackup},
+    {"mirror.value", Need::kBackup},
+    {"mirror.digest", Need::kBackup},
     // These also check the owner of the lease.
     {"lease.grant", Need::kUser},
     {"lease.keepalive", Need::kUser},

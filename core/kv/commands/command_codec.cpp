@@ -33,7 +33,8 @@ enum : uint8_t {
   kWithCaller = 15,  // followed by the caller and another kind
   kNamespaceChange = 16,
   kCatalogChange = 17,
-  kStoreQuota = 18
+  kStoreQuota = 18,
+  kMirror = 19
 };
 
 constexpr uint32_t kKnownFlags =
@@ -164,6 +165,11 @@ struct Writer {
   void operator()(const StoreQuota& quota) {
     e.u8(kStoreQuota);
     for (const uint64_t number : {quota.version, quota.keys_max, quota.bytes_max}) e.varint(number);
+  }
+  void operator()(const MirrorCommand& command) {
+    e.u8(kMirror);
+    e.bytes(command.step);
+    e.bytes(command.session_secret);
   }
   void operator()(const auth::Change& change) {
     e.u8(kRulesChange);
@@ -308,8 +314,10 @@ bool is_txn_kind(uint8_t kind) {
   return kind == kTxn || kind == kRequestTxn || kind == kRevisionRequestTxn;
 }
 
-bool changes_keys(uint8_t kind) {
-  return is_txn_kind(kind) || kind == kLeaseEnd;
+bool takes_unix_time(uint8_t kind, uint32_t level) {
+  if (is_txn_kind(kind) || kind == kLeaseEnd) return level >= kOriginLevel;
+  return (kind == kRulesChange || kind == kNamespaceChange || kind == kMirror) &&
+         level >= kMirrorLevel;
 }
 
 // Returns the kind of an encoded command, or 0 if it is malformed.  Moves *d to the payload.
@@ -366,9 +374,9 @@ void stamp_time(std::string* encoded, uint64_t leader_time_ms) {
   std::memcpy(encoded->data() + kTimeOffset, &leader_time_ms, sizeof leader_time_ms);
 }
 
-void stamp_unix_time(std::string* encoded, uint64_t unix_time_ms) {
+void stamp_unix_time(std::string* encoded, uint64_t unix_time_ms, uint32_t level) {
   Decoder d(*encoded);
-  if (!changes_keys(peek_kind(&d))) return;
+  if (!takes_unix_time(peek_kind(&d), level)) return;
   if (encoded->front() == kTimedCommandFormat)
     encoded->resize(encoded->size() - sizeof unix_time_ms);
   encoded->front() = static_cast<char>(unix_time_ms != 0 ? kTimedCommandFormat : kCommandFormat);
@@ -377,6 +385,11 @@ void stamp_unix_time(std::string* encoded, uint64_t unix_time_ms) {
 
 bool has_caller(Bytes encoded) {
   return encoded.size() > kKindOffset && encoded[kKindOffset] == kWithCaller;
+}
+
+bool is_mirror_command(Bytes encoded) {
+  Decoder d(encoded);
+  return peek_kind(&d) == kMirror;
 }
 
 bool is_rules_change(Bytes encoded) {
@@ -465,6 +478,9 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
     case kStoreQuota:
       out.command = StoreQuota{d.varint(), d.varint(), d.varint()};
       break;
+    case kMirror:
+      out.command = MirrorCommand{std::string(d.bytes()), std::string(d.bytes())};
+      break;
     case kRulesChange:
       out.command = reader.rules_change();
       break;
@@ -475,7 +491,7 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
     return Status(Code::kUnsupported, fmt::format("command: {} is unknown", reader.unknown()));
   if (format == kTimedCommandFormat) {
     out.unix_time_ms = d.u64();
-    if (out.unix_time_ms == 0 || !changes_keys(kind)) d.fail();
+    if (out.unix_time_ms == 0 || !takes_unix_time(kind, kFeatureLevelMax)) d.fail();
   }
   if (!d.ok()) return Status(Code::kCorrupt, "command: malformed or truncated");
   if (!d.done()) return Status(Code::kCorrupt, "command: trailing bytes");

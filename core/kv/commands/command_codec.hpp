@@ -16,9 +16,10 @@ std::string encode_command(const Command& command, const auth::Caller& caller = 
 std::string encode_txn(const Txn& txn);
 // Sets the leader's log time in an encoded command, before it is proposed.
 void stamp_time(std::string* encoded, uint64_t leader_time_ms);
-// Sets the leader's Unix time in an encoded command that can change keys, and ignores other
-// commands.  This adds 8 bytes and needs kOriginLevel.  A time of 0 removes an earlier one.
-void stamp_unix_time(std::string* encoded, uint64_t unix_time_ms);
+// Sets the leader's Unix time in an encoded command that records it at this feature level, and
+// ignores other commands.  This adds 8 bytes.  A time of 0 removes an earlier one.
+void stamp_unix_time(std::string* encoded, uint64_t unix_time_ms,
+                     uint32_t level = kFeatureLevelMax);
 
 struct DecodedCommand {
   uint64_t leader_time_ms = 0;
@@ -33,6 +34,7 @@ Result<DecodedCommand> decode_command(Bytes bytes);
 // These inspect an encoded command, which is cheaper than decoding it.
 bool has_caller(Bytes encoded);
 bool is_checkpoint(Bytes encoded);
+bool is_mirror_command(Bytes encoded);
 bool is_rules_change(Bytes encoded);
 bool is_txn(Bytes encoded);
 // Returns the revision of a watchable Compact, or 0 for any other command.

@@ -161,6 +161,7 @@ uint32_t required_level(const Command& command) {
   // is valid only when it changes nothing.
   if (const auto* raise = std::get_if<RaiseLevel>(&command)) return raise->level;
   if (std::holds_alternative<BumpRevision>(command)) return kBumpRevisionLevel;
+  if (std::holds_alternative<MirrorCommand>(command)) return kMirrorLevel;
   if (std::holds_alternative<CatalogChange>(command)) return kKeyspacesLevel;
   if (std::holds_alternative<StoreQuota>(command)) return kKeyspacesLevel;
   if (std::holds_alternative<NamespaceChange>(command)) return kAuthLevel;

@@ -117,10 +117,7 @@ Result<uint32_t> read_feature_level(View& view) {
 }
 
 Result<Revisions> read_revisions(View& view) {
-  Result<MachineRecord> record = MachineRecord();
-  Status s =
-      view.get(kTableSystem, kMachineKey, [&](Bytes bytes) { record = decode_machine(bytes); });
-  if (!s.ok() && s.code() != Code::kNotFound) return s;
+  const Result<MachineRecord> record = read_system(view, kMachineKey, decode_machine);
   if (!record) return record.status();
   return Revisions{record->revision, record->compacted_revision, record->oldest_watchable()};
 }

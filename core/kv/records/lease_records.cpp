@@ -8,7 +8,6 @@ namespace {
 
 constexpr uint8_t kLeaseFormat = 1;
 constexpr uint8_t kEnding = 1, kOwned = 2;
-constexpr Bytes kIndexPrefix = "leasekey/";
 constexpr int kNumberBits = 16;  // enough for kTxnChangesMax
 
 }  // namespace
@@ -61,7 +60,7 @@ Result<LeaseRecord> decode_lease(Bytes bytes) {
 }
 
 std::string lease_keys_begin(uint64_t id) {
-  std::string key(kIndexPrefix);
+  std::string key(kLeaseIndexPrefix);
   append_be64(&key, id);
   return key;
 }
@@ -75,7 +74,7 @@ std::string lease_index_key(uint64_t id, Bytes key) {
 }
 
 Bytes key_of_lease_index(Bytes index_key) {
-  return index_key.substr(kIndexPrefix.size() + sizeof(uint64_t));
+  return index_key.substr(kLeaseIndexPrefix.size() + sizeof(uint64_t));
 }
 
 }  // namespace kvstore::kv

@@ -35,6 +35,7 @@ std::string encode_lease(const LeaseRecord& record);
 Result<LeaseRecord> decode_lease(Bytes bytes);
 
 // Key "leasekey/" + be64(id) + the user's key, with an empty value: the keys of a lease.
+inline constexpr Bytes kLeaseIndexPrefix = "leasekey/";
 std::string lease_keys_begin(uint64_t id);
 std::string lease_keys_end(uint64_t id);
 std::string lease_index_key(uint64_t id, Bytes key);

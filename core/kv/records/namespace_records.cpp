@@ -9,7 +9,6 @@
 namespace kvstore::kv {
 namespace {
 
-constexpr Bytes kNamespacePrefix = "ns/";
 constexpr uint8_t kNamespaceFormat = 1;
 
 }  // namespace
@@ -47,15 +46,19 @@ Result<StoreUsage> read_store_usage(View& view) {
   return record;
 }
 
+Status append_namespace(Bytes key, Bytes value, std::vector<Namespace>* all) {
+  const Bytes prefix = key.substr(kNamespacePrefix.size());
+  Decoder d(value);
+  const bool is_valid = d.u8() == kNamespaceFormat && validate_namespace_prefix(prefix).ok() &&
+                        (all->empty() || !prefix.starts_with(all->back().prefix));
+  all->push_back({std::string(prefix), d.varint(), d.varint(), d.varint(), d.varint()});
+  return is_valid && d.done() ? Status() : corrupt("the record of a namespace is damaged");
+}
+
 Result<std::vector<Namespace>> read_namespaces(View& view) {
   std::vector<Namespace> all;
   const Status scanned = scan_system(view, kNamespacePrefix, [&](Bytes key, Bytes value) {
-    const Bytes prefix = key.substr(kNamespacePrefix.size());
-    Decoder d(value);
-    const bool is_valid = d.u8() == kNamespaceFormat && validate_namespace_prefix(prefix).ok() &&
-                          (all.empty() || !prefix.starts_with(all.back().prefix));
-    all.push_back({std::string(prefix), d.varint(), d.varint(), d.varint(), d.varint()});
-    return is_valid && d.done() ? Status() : corrupt("the record of a namespace is damaged");
+    return append_namespace(key, value, &all);
   });
   if (!scanned.ok()) return scanned;
   return all;

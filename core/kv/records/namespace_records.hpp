@@ -19,6 +19,7 @@ struct Namespace {
   uint64_t bytes = 0;  // of the keys and their current values
   bool operator==(const Namespace&) const = default;
 };
+inline constexpr Bytes kNamespacePrefix = "ns/";
 
 // Key "quota": the quota and the usage of the whole store.
 struct StoreUsage {
@@ -34,6 +35,8 @@ Result<StoreUsage> read_store_usage(View& view);
 std::string namespace_key(Bytes prefix);
 std::string encode_namespace(const Namespace& record);
 
+// Decodes a record and appends it.  CORRUPT if it is malformed or overlaps the last of `all`.
+Status append_namespace(Bytes key, Bytes value, std::vector<Namespace>* all);
 // Returns all namespaces, ordered by prefix.  CORRUPT if a record is malformed or two overlap.
 Result<std::vector<Namespace>> read_namespaces(View& view);
 

@@ -59,6 +59,14 @@ inline constexpr Bytes kFeatureKey = "feature";
 // Visits the records of table 1 whose keys begin with `prefix`, until the first error.
 Status scan_system(View& view, Bytes prefix, FunctionRef<Status(Bytes key, Bytes value)> visit);
 
+// Returns the decoded record of table 1 with this key, or T() if there is none.
+template <typename T>
+Result<T> read_system(View& view, Bytes key, Result<T> (*decode)(Bytes)) {
+  Result<T> record = T();
+  const Status read = view.get(kTableSystem, key, [&](Bytes bytes) { record = decode(bytes); });
+  return read.ok() || read.code() == Code::kNotFound ? record : read;
+}
+
 std::string upload_key(uint64_t upload_id);
 // CORRUPT if `key` is not a valid upload key.
 Result<uint64_t> parse_upload_key(Bytes key);

@@ -23,16 +23,16 @@ bool is_active(raft::NodeId id, const std::vector<raft::PeerStatus>& peers) {
 }  // namespace
 
 void GroupKeeper::tick(uint64_t now_ms) {
-  if (keyspace_.group == 0 || now_ms < next_check_ms_) return;
+  if (now_ms < next_check_ms_) return;
   next_check_ms_ = now_ms + kKeeperIntervalMs;
   const raft::RaftNode& raft = ctx_.raft();
   // The first election needs no timeout, and should choose the preferred leader.
-  if (raft.log().last().index.value == 1 && !raft.leader() &&
+  if (keyspace_.group != 0 && raft.log().last().index.value == 1 && !raft.leader() &&
       raft.role() != raft::Role::kCandidate &&
       keyspace_.preferred_leader().id == ctx_.identity().id)
     ctx_.step(raft::Campaign{});
   if (!ctx_.leads() || ctx_.draining()) {
-    healthy_ = raft::kNoNode;
+    active_since_ms_.clear();
     return;
   }
   maybe_set_quota();
@@ -126,17 +126,33 @@ void GroupKeeper::hand_over(const Peers& peers) {
   }
 }
 
+// The zone counts first, then the catalog.  Each node announces the rank of its own zone, so all
+// leaders see the same order even if their configurations differ, and none undoes another's choice.
+GroupKeeper::Rank GroupKeeper::rank_of(raft::NodeId id) const {
+  const bool is_preferred = keyspace_.group != 0 && keyspace_.preferred_leader().id == id;
+  if (id == ctx_.identity().id) return {ctx_.identity().zone.leader_rank, !is_preferred};
+  const PeerInfo* peer = directory_.find(id);
+  const ReplicaInfo* replica = keyspace_.find(id);
+  const bool has_rank = peer != nullptr && (replica == nullptr || !replica->leaving);
+  return {has_rank ? peer->handshake.zone.leader_rank : wire::Zone::kUnranked, !is_preferred};
+}
+
 void GroupKeeper::prefer_leader(const Peers& peers, uint64_t now_ms) {
-  const raft::NodeId preferred = keyspace_.preferred_leader().id;
-  if (!is_active(preferred, peers)) {
-    healthy_ = raft::kNoNode;
-    return;
-  }
-  if (std::exchange(healthy_, preferred) != preferred) healthy_since_ms_ = now_ms;
+  const raft::NodeId self = ctx_.identity().id;
   const uint64_t wait_ms = kPreferredMs + keyspace_.group % kTransferTurns * kTransferTurnMs;
-  if (now_ms - healthy_since_ms_ < wait_ms || !is_up_to_date(preferred, peers)) return;
-  healthy_ = raft::kNoNode;  // writes wait during a transfer, so a failed one is not repeated soon
-  ctx_.step(raft::TransferLeadership{preferred});
+  const auto previous = std::exchange(active_since_ms_, {});
+  raft::NodeId best = self;
+  for (const raft::PeerStatus& peer : peers) {
+    const Rank rank = rank_of(peer.id);
+    if (rank >= rank_of(self) || !is_active(peer.id, peers)) continue;
+    const uint64_t since_ms = previous.contains(peer.id) ? previous.at(peer.id) : now_ms;
+    active_since_ms_[peer.id] = since_ms;
+    if (now_ms - since_ms >= wait_ms && rank < rank_of(best) && is_up_to_date(peer.id, peers))
+      best = peer.id;
+  }
+  if (best == self) return;
+  active_since_ms_.clear();  // writes wait during a transfer, so a failed one is not repeated soon
+  ctx_.step(raft::TransferLeadership{best});
 }
 
 }  // namespace kvstore::node

@@ -113,10 +113,11 @@ void ReplicaLink::report_peer(raft::NodeId id) {
   const auto found = topology_->peers.find(keyspace_.node_of(id));
   const Topology::Peer host = found != topology_->peers.end() ? found->second : Topology::Peer();
   if (replica != nullptr && host.handshake.node != 0) {
-    const wire::Handshake handshake =
+    wire::Handshake handshake =
         make_handshake({keyspace_.cluster, id, replica->node_name, host.handshake.raft_address,
                         host.handshake.api_addresses, host.handshake.plugins, level(), level()},
                        {});
+    handshake.zone = host.handshake.zone;
     if (std::exchange(peers_[id].handshake, handshake) != handshake) node_->on_handshake(handshake);
   }
   const auto told = peers_.find(id);

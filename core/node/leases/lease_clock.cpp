@@ -14,7 +14,7 @@ constexpr size_t kLooksSlack = 1024;
 }  // namespace
 
 void LeaseClock::advance(uint64_t now_ms) {
-  if (now_ms > last_now_ms_ && last_now_ms_ != 0)
+  if (now_ms > last_now_ms_ && last_now_ms_ != 0 && !is_paused_)
     clock_ms_ += std::min(now_ms - last_now_ms_, step_ms_max_);
   last_now_ms_ = std::max(last_now_ms_, now_ms);
 }
@@ -66,8 +66,13 @@ void LeaseClock::apply(const kv::LeaseChange& change) {
 }
 
 void LeaseClock::begin_leading() {
+  for (auto& [id, entry] : leases_) entry.proposed = false;
+  restart(is_paused_);
+}
+
+void LeaseClock::restart(bool is_paused) {
+  is_paused_ = is_paused;
   for (auto& [id, entry] : leases_) {
-    entry.proposed = false;
     if (entry.ending) continue;
     entry.overdue = false;
     entry.deadline_ms = full_time(entry.ttl_ms);

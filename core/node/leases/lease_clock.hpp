@@ -38,6 +38,8 @@ class LeaseClock {
   void apply(const kv::LeaseChanges& changes);
   // Call when this node becomes leader. Resets every lease to its full TTL.
   void begin_leading();
+  // Resets every lease to its full TTL. On a standby, the clock then stands still.
+  void restart(bool is_paused);
 
   // Returns up to `max` leases that have expired or are partly deleted. They can no longer be
   // renewed, unless end_not_proposed() reports that their LeaseEnd is in no log.
@@ -98,6 +100,7 @@ class LeaseClock {
   std::vector<Look> looks_;  // a heap, the earliest first
   uint64_t clock_ms_ = 0;
   uint64_t last_now_ms_ = 0;
+  bool is_paused_ = false;
 };
 
 }  // namespace kvstore::node

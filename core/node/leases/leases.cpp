@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "kv/commands/validate.hpp"
+#include "kv/mirror/state.hpp"
 #include "node/json_bytes.hpp"
 #include "node/json_fields.hpp"
 
@@ -68,6 +69,12 @@ Leases::Leases(Context& ctx, Proposer& proposer, LeaderCheck& leader, Forwarder&
 void Leases::on_applied(const kv::LeaseChanges& changes) {
   clock_.advance(ctx_.now_ms());
   clock_.apply(changes);
+  // The holders may have renewed their leases in the other cluster until now.
+  const kv::MirrorStatePtr& role = ctx_.applied().mirror;
+  if (role == nullptr || std::exchange(role_version_, role->version) == role->version) return;
+  writable_ = role->check_writable();
+  clock_.restart(/*is_paused=*/!writable_.ok());
+  rules_seen_ = 0;
 }
 
 void Leases::maybe_begin_leading() {
@@ -81,7 +88,9 @@ void Leases::maybe_begin_leading() {
 void Leases::expire(uint64_t now_ms) {
   maybe_begin_leading();
   clock_.advance(now_ms);
-  if (!ctx_.leads() || !ctx_.raft().leader_ready() || ctx_.draining()) return;
+  if (!ctx_.leads() || !ctx_.raft().leader_ready() || ctx_.draining() || !writable_.ok()) return;
+  // An expiry must not follow a promotion in the log that the clock does not know yet.
+  if (proposer_.may_change_role()) return;
   expire_orphans();
   while (ends_in_flight_ < kEndsInFlightMax) {
     std::vector<kv::LeaseRef> due = clock_.take_due(kv::kLeaseEndMax);
@@ -112,7 +121,8 @@ void Leases::on_end_answered(const std::vector<kv::LeaseRef>& due, raft::Term te
                              const ProposalOutcome& outcome) {
   // The state machine reports commands that were applied. While a command may still be applied, its
   // leases must not be renewed.
-  const bool applied = outcome.at.index != raft::Index{};
+  const bool applied =
+      outcome.at.index != raft::Index{} && outcome.result.reason != Reason::kStandby;
   if (!applied && outcome.committed == Committed::kNo && term == led_in_)
     clock_.end_not_proposed(due);
   // A rejected command is retried on the next tick.
@@ -255,6 +265,7 @@ Status Leases::hide_unreadable(const Control& control, const LeaseClock::Lease& 
 void Leases::serve_keepalive(ControlPtr control) {
   const Result<uint64_t> id = required_id(*control);
   Status status = id ? check_owner(*control, *id) : id.status();
+  if (status.ok()) status = writable_;
   if (status.ok() && !clock_.renew(*id)) status = kv::lease_not_found(*id);
   if (!status.ok()) return reject(std::move(control), status);
   ++ctx_.counters().lease_keepalives;

@@ -69,6 +69,8 @@ class Leases {
   uint64_t rules_seen_ = 0;  // the revision of the rules at the last expire_orphans() in this term
   uint64_t ends_in_flight_ = 0;
   uint64_t id_seed_;
+  uint64_t role_version_ = 0;  // kv::MirrorState::version
+  Status writable_;            // the refusal of a standby
 };
 
 }  // namespace kvstore::node

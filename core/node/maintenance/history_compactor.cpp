@@ -7,6 +7,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "kv/mirror/state.hpp"
 #include "node/json_fields.hpp"
 
 namespace kvstore::node {
@@ -23,6 +24,14 @@ uint64_t take_revision(Control* control) {
                                      ? "'revision' is required and must be a positive integer"
                                      : args.error()));
   return 0;
+}
+
+// The clients that compact the source do not know of its standby.
+std::optional<kv::Compact> compaction_of_source(const AppliedReport& state) {
+  if (!state.mirror || state.mirror->role != kv::MirrorRole::kStandby) return std::nullopt;
+  const uint64_t revision = state.mirror->report.source_compacted_revision;
+  if (revision <= state.compacted_revision || revision > state.revision) return std::nullopt;
+  return kv::Compact{revision, kv::kCompactChangesMax, /*watchable=*/true};
 }
 
 }  // namespace
@@ -43,6 +52,8 @@ void HistoryCompactor::maybe_compact() {
     return;
   retention_.set_bytes_max(reserve_.history_bytes_max());
   std::optional<kv::Compact> due = retention_.due(proposer_.log_time_ms());
+  if (!due && ctx_.options().history == kKeepUntilCompacted)
+    due = compaction_of_source(ctx_.applied());
   if (!due) return;
   compaction_proposed_ = true;
   proposer_.propose(*due, ctx_.now_ms() + kCompactDeadlineMs,

@@ -27,6 +27,7 @@ class Freshness {
   void on_applied(raft::Index applied);
 
   uint64_t fresh_ms() const { return fresh_ms_; }  // 0: unknown
+  uint64_t start_ms() const { return start_ms_; }
 
  private:
   struct Claim {

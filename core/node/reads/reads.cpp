@@ -53,6 +53,11 @@ std::optional<uint64_t> Reads::staleness_ms(uint64_t now_ms) const {
   return now_ms - freshness_.fresh_ms();
 }
 
+uint64_t Reads::state_age_ms() const {
+  const uint64_t now_ms = ctx_.now_ms();
+  return staleness_ms(now_ms).value_or(now_ms - freshness_.start_ms());
+}
+
 void Reads::request_index() {
   if (!table_.has_unasked() || !ctx_.raft().leader()) return;
   uint64_t token = ++last_token_;

@@ -39,6 +39,8 @@ class Reads {
   // Tells other threads that the state cannot be trusted.
   void stop_local_reads();
   uint64_t lease_until_ms() const { return lease_.until_ms(); }
+  // The age that stale reads are checked against.  While it is unknown, the time since the start.
+  uint64_t state_age_ms() const;
 
  private:
   void add_stale(ReadPtr read);

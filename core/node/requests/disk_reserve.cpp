@@ -7,6 +7,7 @@
 
 #include "base/log.hpp"
 #include "kv/commands/command_codec.hpp"
+#include "kv/mirror/steps.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -21,6 +22,8 @@ constexpr uint64_t kUnappliedCopiesMax = kHistoryPartsMax / 2;
 // The backlog is never limited to less than this. Smaller commands do not wait for it.
 constexpr uint64_t kBacklogBytesMin = 4 << 20;
 constexpr uint64_t kSmallCommandBytes = 4 << 10;
+// An engine needs more space than the pairs that it stores.
+constexpr uint64_t kBaseSpaceFactor = 2;
 // With a smaller share, deletes would take too long.
 constexpr uint64_t kShareBytesMin = 4 * kBacklogBytesMin;
 
@@ -60,6 +63,11 @@ Effect effect_of(Bytes encoded) {
   } else if (const auto* end = std::get_if<kv::LeaseEnd>(&command->command)) {
     effect.expires = end->is_expiry();
     effect.history_bytes = kv::kTxnHistoryBytesMax;
+  } else if (const auto* mirror = std::get_if<kv::MirrorCommand>(&command->command)) {
+    const Result<kv::MirrorStep> step = kv::decode_mirror_step(mirror->step);
+    if (!step) return effect;
+    effect.grows = std::holds_alternative<kv::InstallStep>(*step) ||
+                   std::holds_alternative<kv::ApplyStep>(*step);
   } else {
     effect.grows = std::holds_alternative<kv::UploadPart>(command->command) ||
                    std::holds_alternative<kv::LeaseGrant>(command->command);
@@ -81,10 +89,13 @@ bool DiskReserve::on_unapplied_bytes(uint64_t bytes) {
 }
 
 // An unapplied put may not be in the log's files yet. It will also write its value to the state,
-// and move the previous one to the history.
+// and move the previous one to the history. The base of a standby is installed beside the old
+// state.
 uint64_t DiskReserve::available() const {
-  return available_bytes(free_bytes_, needed_bytes_ + 3 * unapplied_bytes_,
-                         ctx_.options().disk_reserve_bytes);
+  return available_bytes(
+      free_bytes_,
+      needed_bytes_ + 3 * unapplied_bytes_ + kBaseSpaceFactor * ctx_.applied().base_bytes,
+      ctx_.options().disk_reserve_bytes);
 }
 
 uint64_t DiskReserve::share() const {

@@ -39,7 +39,7 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
   uint64_t event_bytes = 0;
   for (size_t i = 0; i < proposals.size(); ++i) {
     kv::stamp_time(&proposals[i]->command, time_ms);
-    kv::stamp_unix_time(&proposals[i]->command, unix_time_ms);
+    kv::stamp_unix_time(&proposals[i]->command, unix_time_ms, appended_level());
     commands.emplace_back(std::move(proposals[i]->command));
     event.proposals.push_back({i, commands.back()});
     event_bytes += commands.back().size();
@@ -53,6 +53,7 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
     if (result.code == Code::kOk) {
       const uint32_t level = kv::raised_level(commands[result.token].view());
       if (level > appended_level()) raise_ = {ctx_.raft().term(), level};
+      if (kv::is_mirror_command(commands[result.token].view())) mirror_step_ = result.id;
       table_.add(result.id, std::move(proposal));
     } else if (proposal->may_forward &&
                (result.code == Code::kNotLeader || ctx_.raft().transferring())) {
@@ -72,6 +73,10 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
 // first writes of a new cluster therefore need not wait until the raise is applied.
 bool Proposer::stamps_unix_time() const {
   return appended_level() >= kv::kOriginLevel;
+}
+
+bool Proposer::may_change_role() const {
+  return mirror_step_.term == ctx_.raft().term() && mirror_step_.index > ctx_.applied().index;
 }
 
 // A new leader may have inherited a raise.

@@ -33,6 +33,8 @@ class Proposer {
                    std::function<void(ControlPtr, const ProposalOutcome&)> done);
   // See LogClock.
   uint64_t log_time_ms() { return log_clock_.read(ctx_.now_ms()); }
+  // Returns true while a mirror's step that this leader appended is not applied.
+  bool may_change_role() const;
 
   // Passes committed entries, with their proposals, to the state machine.
   void apply(std::vector<raft::Entry> committed);
@@ -58,6 +60,7 @@ class Proposer {
 
   ProposalTable table_;
   LogClock log_clock_;
+  raft::LogId mirror_step_;  // the latest one that this node appended
   struct {
     raft::Term term;
     uint32_t level = 0;

@@ -84,6 +84,7 @@ void Health::check(ControlPtr control) const {
   out["node_id"] = ctx_.identity().name;
   out["role"] = ctx_.is_host_only() ? "host" : role_name(ctx_.raft().role());
   out["checks"] = std::move(checks);
+  if (!ctx_.identity().zone.name.empty()) out["zone"] = ctx_.identity().zone.name;
   control->finish(ok ? Code::kOk : Code::kUnreachable, reasons, text_of(out));
 }
 

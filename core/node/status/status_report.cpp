@@ -53,6 +53,11 @@ void add_admission_id(const MemberInfo* member, ordered_json* out) {
     (*out)["admission_id"] = id_text(member->admission_id);
 }
 
+void add_zone(const wire::Zone& zone, ordered_json* out) {
+  if (!zone.name.empty()) (*out)["zone"] = zone.name;
+  if (zone.leader_rank != wire::Zone::kUnranked) (*out)["leader_rank"] = zone.leader_rank;
+}
+
 // Converts the "role=id/version" strings of a handshake to JSON objects.
 ordered_json plugins_json(const std::vector<std::string>& plugins) {
   ordered_json out = ordered_json::array();
@@ -170,6 +175,7 @@ std::string StatusReport::status_json(const Inquiry& inquiry) const {
   add_admission_id(ctx_.membership().find(ctx_.identity().id), &node);
   json info = sdk::parse_json<json>(ctx_.options().node_info_json);
   if (info.is_object()) node.update(info);
+  add_zone(ctx_.identity().zone, &node);
   out["node"] = std::move(node);
 
   raft::NodeId leader = ctx_.raft().leader();
@@ -207,14 +213,16 @@ std::string StatusReport::status_json(const Inquiry& inquiry) const {
   for (ordered_json& entry : members) {
     const std::string id = entry.value("id", "");
     const auto describe = [&](raft::NodeId who, const std::vector<std::string>& plugins,
-                              uint32_t version_max) {
+                              uint32_t version_max, const wire::Zone& zone) {
       if (id != id_text(who)) return;
       entry["plugins"] = plugins_json(plugins);
       entry["feature_level_max"] = version_max;
+      add_zone(zone, &entry);
     };
-    describe(ctx_.identity().id, ctx_.identity().plugins, ctx_.identity().version_max);
+    describe(ctx_.identity().id, ctx_.identity().plugins, ctx_.identity().version_max,
+             ctx_.identity().zone);
     peers_.each([&](const wire::Handshake& other) {
-      describe({other.node}, other.plugins, other.version_max);
+      describe({other.node}, other.plugins, other.version_max, other.zone);
     });
     if (const auto asked = inquiry.health.find(id); asked != inquiry.health.end())
       entry["health"] = health_summary(asked->second);

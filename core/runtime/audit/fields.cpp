@@ -191,6 +191,7 @@ void add_range(const kv::Range& range, bool hash, std::string* out) {
 }
 
 void add_arguments(Bytes verb, Bytes json, bool hash, std::string* out) {
+  if (verb == "mirror.apply" || verb == "mirror.upload") return;  // megabytes of data
   const Json request = sdk::parse_json<Json>(json);
   if (!request.is_object()) return;
   std::string members;
@@ -201,6 +202,11 @@ void add_arguments(Bytes verb, Bytes json, bool hash, std::string* out) {
   for (const char* name : kTextArguments) copy_text(name);
   if (verb == "keyspace.move" || verb == "cluster.replace") {
     for (const char* name : kNodeArguments) copy_text(name);
+  }
+  if (verb == "mirror.promote") copy_text("promotion");
+  if (verb == "mirror.follow" || verb == "mirror.demote") {
+    const Json& peer = member(member(request, "peer"), "cluster_id");
+    if (peer.is_string()) add_text("peer", text_of(peer), &members);
   }
   if (verb == "keyspace.create") copy_text("restore_on");
   for (const char* name : kNumberArguments) copy_number(request, name, &members);

@@ -55,6 +55,17 @@ void AuditLog::stop() {
   thread_.join();
 }
 
+bool AuditLog::is_new_reader(const std::string& reader) {
+  constexpr size_t kReadersMax = 1024;
+  const std::lock_guard lock(mutex_);
+  const auto now = std::chrono::steady_clock::now();
+  if (now >= readers_until_ || readers_.size() == kReadersMax) {
+    readers_.clear();
+    readers_until_ = now + std::chrono::minutes(5);
+  }
+  return readers_.insert(reader).second;
+}
+
 void AuditLog::reopen() {
   std::lock_guard lock(mutex_);
   must_reopen_ = true;

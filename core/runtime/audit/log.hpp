@@ -2,9 +2,11 @@
 #pragma once
 
 #include <atomic>
+#include <chrono>
 #include <condition_variable>
 #include <cstdint>
 #include <mutex>
+#include <set>
 #include <string>
 #include <thread>
 
@@ -42,6 +44,8 @@ class AuditLog {
   Status check_room() const;
   // Adds a line.  `fields` are members of a JSON object, each with a leading comma.
   void add(Bytes fields, Priority priority);
+  // Returns true at the first call for this reader in each period of five minutes.
+  bool is_new_reader(const std::string& reader);
 
  private:
   void run();
@@ -67,6 +71,8 @@ class AuditLog {
   uint64_t allowance_[2];     // bytes, for the two kinds of refusals
   uint64_t suppressed_[2]{};  // lines since the last report
   uint64_t lost_ = 0;         // the same
+  std::set<std::string> readers_;
+  std::chrono::steady_clock::time_point readers_until_;
   bool must_reopen_ = false;
   bool must_stop_ = false;
 

@@ -32,13 +32,20 @@ constexpr ActionTraits kActionTraits[] = {{"txn", kAuditWrite},      {"read", kA
                                           {"watch", kAuditRead},     {"upload", 0},
                                           {"snapshot", kAuditAdmin}, {"metrics", 0}};
 
+bool reads_like_a_snapshot(Bytes verb) {
+  return verb == "mirror.feed" || verb == "mirror.value" || verb == "mirror.digest";
+}
+
 uint8_t event_of_verb(Bytes verb) {
   if (verb == "health" || verb == "auth.check") return 0;
   if (verb.ends_with(".get") || verb.ends_with(".list") || verb.ends_with(".status") ||
       verb == "cluster.members") {
     return kAuditRead;
   }
-  if (verb.starts_with("lease.")) return kAuditWrite;
+  // A mirror sends these all the time.
+  if (verb == "mirror.report" || verb == "mirror.upload") return 0;
+  if (reads_like_a_snapshot(verb)) return kAuditRead;
+  if (verb.starts_with("lease.") || verb == "mirror.apply") return kAuditWrite;
   return verb.starts_with("auth.") ? kAuditAuth : kAuditAdmin;
 }
 
@@ -73,6 +80,7 @@ struct AuditRecord::State {
   Code would_refuse = Code::kOk;
   const char* via = nullptr;  // null: anonymous
   std::string user;
+  std::string reader;        // for reads_like_a_snapshot(): the verb, the keyspace and the host
   std::string fields;        // the line so far; it ends with the arguments or the open list `ops`
   size_t details_begin = 0;  // their offset in `fields`
   size_t op_count = 0;       // including those that are omitted
@@ -142,6 +150,9 @@ struct AuditRecord::State {
   // Ends the request and appends the common fields.  Returns nothing if no line is to be written.
   std::optional<AuditLog::Priority> close(Code outcome) {
     if (std::exchange(is_finished, true)) return std::nullopt;
+    if (!reader.empty() && outcome == Code::kOk && !is_selected() &&
+        log->is_new_reader(reader + ' ' + user))
+      event = kAuditAdmin;
     const std::optional<AuditLog::Priority> wanted = priority(outcome);
     if (!wanted) return wanted;
     if (op_count != 0) fields += ']';
@@ -191,6 +202,11 @@ void AuditRecord::begin(AuditLog* log, Bytes api, const kvs_call& call, Bytes ve
   state_->start(log, api, call, verb);
   state_->event = event_of_verb(verb);
   state_->is_verb = true;
+  if (reads_like_a_snapshot(verb)) {
+    const Bytes from = plugin::to_bytes(call.remote_address);
+    state_->reader = fmt::format("{} {} {}", verb, plugin::to_bytes(call.keyspace),
+                                 from.substr(0, from.rfind(':')));
+  }
   audit::add_arguments(verb, json, log->options().hash_keys, &state_->fields);
 }
 

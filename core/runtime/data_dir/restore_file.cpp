@@ -15,6 +15,8 @@
 
 #include "base/log.hpp"
 #include "kv/auth/records.hpp"
+#include "kv/mirror/event_log.hpp"
+#include "kv/mirror/state.hpp"
 #include "kv/records/catalog_record.hpp"
 #include "kv/records/namespace_records.hpp"
 #include "kv/records/system_records.hpp"
@@ -119,8 +121,8 @@ Status read_plan(const std::string& data_dir, RestoreFile* file) {
   std::ifstream in(path);
   const nlohmann::json plan = nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
   if (plan.contains("format") && plan["format"].is_number_unsigned() &&
-      plan["format"] > wire::kRestorePlanFormat)
-    return newer_format(path, plan["format"].get<uint64_t>(), wire::kRestorePlanFormat);
+      plan["format"] > wire::kRestorePlanEventsFormat)
+    return newer_format(path, plan["format"].get<uint64_t>(), wire::kRestorePlanEventsFormat);
   bool valid = plan.is_object() && plan.contains("changes") == has_changes;
   const auto number = [&](const char* name) -> uint64_t {
     const nlohmann::json::json_pointer pointer(name);
@@ -161,7 +163,8 @@ Result<kv::AppliedMark> applied_mark(plugin::StateStore* state) {
 Status replay_changes(const RestoreFile& file, plugin::StateStore* state) {
   using Clock = std::chrono::steady_clock;
   const RestoreFile::Changes& changes = *file.changes;
-  Result<kv::Replayer> replayer = kv::Replayer::open(state);
+  Result<kv::Replayer> replayer =
+      kv::Replayer::open(state, {}, secure_random(kv::auth::kSecretBytes));
   if (!replayer) return with_path(file.path, replayer.status());
   wire::ReplayFileReader reader(&*replayer);
   Clock::time_point next_report;
@@ -195,6 +198,10 @@ bool is_omitted(const RestoreFile& file, const wire::SnapshotPair& pair) {
   if (pair.table != kv::kTableSystem) return false;
   // The catalog lists replicas of the old cluster, and only the catalog can change a store's quota.
   if (pair.key == kv::kCatalogKey || pair.key == kv::kStoreUsageKey) return true;
+  // The copy of a standby is a primary, and no mirror follows it yet.
+  if (pair.key == kv::kMirrorKey || pair.key == kv::kEventBoundsKey ||
+      pair.key.starts_with(kv::kEventPrefix))
+    return true;
   return file.drops_users && pair.key.starts_with(kv::auth::kPrefix);
 }
 

@@ -33,6 +33,7 @@
 #include "runtime/auth/auth_verbs.hpp"
 #include "runtime/auth/gate.hpp"
 #include "runtime/engine/engine_limits.hpp"
+#include "runtime/engine/mirror_verbs.hpp"
 #include "runtime/fatal.hpp"
 #include "runtime/replica/raft_thread.hpp"
 #include "runtime/replica/watch_service.hpp"
@@ -87,7 +88,12 @@ class Engine {
   };
 
   Engine(const Parts& parts, const ServerOptions& options);
-  ~Engine() { gate_.stop(); }
+  ~Engine() { stop(); }
+  // Stops its threads. Call after the front ends have stopped.
+  void stop() {
+    gate_.stop();
+    mirror_verbs_.stop();
+  }
 
   // The newest view of the node, for leader names and addresses.
   void publish(std::shared_ptr<const NodeView> view);
@@ -105,6 +111,7 @@ class Engine {
   const kvs_limits* public_limits() const { return &public_limits_; }
   Gate& gate() { return gate_; }
   AuthVerbs& auth_verbs() { return auth_verbs_; }
+  MirrorVerbs& mirror_verbs() { return mirror_verbs_; }
   Budget& proposals() { return parts_.budgets->proposals; }
   Budget& reads() { return parts_.budgets->reads; }
   Budget& readers() { return parts_.budgets->readers; }
@@ -163,6 +170,7 @@ class Engine {
   Gate gate_;
   AuthVerbs auth_verbs_;
   AuthStartup auth_startup_;
+  MirrorVerbs mirror_verbs_{&gate_, parts_.state, parts_.fatal};
 };
 
 // Fills in the fields common to all results: leader, message and log position. The strings are

@@ -20,7 +20,8 @@ constexpr Bytes kReadingVerbs[] = {
     "health",        "cluster.status", "cluster.members", "admin.hash",    "lease.get",
     "lease.list",    "auth.status",    "auth.login",      "auth.user.get", "auth.user.list",
     "auth.role.get", "auth.role.list", "auth.key.list",   "namespace.get", "namespace.list",
-    "auth.ticket",   "auth.check",     "keyspace.get",    "keyspace.list"};
+    "auth.ticket",   "auth.check",     "keyspace.get",    "keyspace.list", "mirror.status",
+    "mirror.feed",   "mirror.value",   "mirror.digest"};
 
 // Returns true if a plugin may use the verb for itself.
 bool takes_null_call(Bytes verb) {
@@ -97,6 +98,8 @@ struct ControlRequest {
       engine.auth_verbs().login(std::move(control), verdict);
     } else if (auth::is_rules_verb(verb)) {
       engine.auth_verbs().run(std::move(control), verdict, (flags & KVS_CALL_SECURE) != 0);
+    } else if (verb.starts_with("mirror.")) {
+      engine.mirror_verbs().run(std::move(control), verdict);
     } else {
       engine.parts().raft_thread->control(std::move(control), may_defer(flags, verdict));
     }

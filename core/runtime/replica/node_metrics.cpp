@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <string_view>
 
+#include "kv/mirror/state.hpp"
+
 namespace kvstore::node::runtime {
 namespace {
 
@@ -21,6 +23,7 @@ struct MetricRow {
   uint64_t (*get)(const Sources&);
 
   bool is_counter() const { return std::string_view(name).ends_with("_total"); }
+  bool is_duration() const { return std::string_view(name).ends_with("_seconds"); }
 };
 
 constexpr const char* kRefusals = "kvstore_lease_refusals_total";
@@ -28,7 +31,7 @@ constexpr const char* kRefusalsHelp =
     "Rejected lease requests and rejected puts with a lease or TTL.";
 
 // To add a metric, add a row here and in host/METRICS.md. A name that ends in _total is a counter,
-// whose value must never decrease. Any other name is a gauge.
+// whose value must never decrease. Any other name is a gauge. For _seconds, return milliseconds.
 constexpr MetricRow kMetricRows[] = {
     {"kvstore_raft_term", "Current term.", "",
      [](const Sources& s) -> uint64_t { return s.raft.term().value; }},
@@ -64,11 +67,20 @@ constexpr MetricRow kMetricRows[] = {
      [](const Sources& s) -> uint64_t { return s.node.applied().feature_level; }},
     {"kvstore_state_revision", "Revision of the store.", "",
      [](const Sources& s) -> uint64_t { return s.node.applied().revision; }},
+    {"kvstore_state_age_seconds", "Time since this node's state was last known to be up to date.",
+     "", [](const Sources& s) -> uint64_t { return s.node.state_age_ms(); }},
     {"kvstore_state_compacted_revision", "Oldest revision that can still be read.", "",
      [](const Sources& s) -> uint64_t { return s.node.applied().compacted_revision; }},
     {"kvstore_state_history_bytes",
      "Approximate size of old versions and change records in the state.", "",
      [](const Sources& s) -> uint64_t { return s.node.applied().history_bytes; }},
+    {"kvstore_standby", "1 if the store is not a primary, and so refuses writes.", "",
+     [](const Sources& s) -> uint64_t { return !s.node.applied().mirror->is_primary(); }},
+    {"kvstore_standby_lag_seconds",
+     "The standby has all writes that its source acknowledged this long ago; 0 on a primary.", "",
+     [](const Sources& s) -> uint64_t {
+       return s.node.applied().mirror->lag_ms(s.engine.parts().clock->wall_ms());
+     }},
     {"kvstore_raft_log_cache_bytes", "Size of the log entries cached in memory.", "",
      [](const Sources& s) -> uint64_t { return s.raft.log().cached_bytes(); }},
     {"kvstore_engine_proposals", "Writes in progress.", "",
@@ -183,6 +195,8 @@ void NodeMetrics::update(const Node& node, Engine& engine, uint64_t now_ms) {
     const uint64_t value = kMetricRows[i].get(sources);
     if (kMetricRows[i].is_counter()) {
       series.metric.add(value - series.value);
+    } else if (kMetricRows[i].is_duration()) {
+      series.metric.set_seconds(std::chrono::milliseconds(value));
     } else {
       series.metric.set(value);
     }

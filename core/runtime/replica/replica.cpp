@@ -249,7 +249,7 @@ void Replica::stop_serving() {
   log_statistics("log", log_store_);
   log_statistics("state", state_store_);
   *process_.stop_step = "the access checks";
-  if (engine_) engine_->gate().stop();
+  if (engine_) engine_->stop();
   *process_.stop_step = "the watches";
   if (watches_) watches_->stop();
   if (snapshots_) snapshots_->begin_stop();

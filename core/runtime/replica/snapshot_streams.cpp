@@ -1,6 +1,8 @@
 #include "runtime/replica/snapshot_streams.hpp"
 
 #include <future>
+#include <optional>
+#include <thread>
 #include <utility>
 
 #include <fmt/format.h>
@@ -35,7 +37,7 @@ class SnapshotStreams::Incoming : public plugin::RxStream {
         }) {}
 
   Status write(Bytes chunk) override {
-    if (owner_->stopping_) return Status(Code::kCancelled, "the node is shutting down");
+    if (Status s = check_wanted(); !s.ok()) return s;
     owner_->received_bytes_ += chunk.size();
     return reader_.feed(chunk);
   }
@@ -43,28 +45,15 @@ class SnapshotStreams::Incoming : public plugin::RxStream {
   Status finish() override {
     if (Status s = reader_.finish(); !s.ok()) return s;
     if (Status s = wire::take_configuration(reader_, &header_); !s.ok()) return s;
-    auto decided = std::make_shared<std::promise<Status>>();
-    std::future<Status> decision = decided->get_future();
     auto staged = std::make_shared<std::unique_ptr<StagedSnapshot>>(
         std::make_unique<StagedRestore>(std::move(restore_)));
-    owner_->parts_.raft_thread->post([node = owner_->node_, staged, decided, header = header_] {
-      raft::SnapshotStaged event{{header.from}, {header.term}, header.meta};
-      node->on_snapshot_staged(std::move(event), header.cluster, std::move(*staged),
-                               [decided](const Status& status) { decided->set_value(status); });
-    });
-    // During shutdown, the raft thread drops the task or the Node fails it. The wait is always
-    // bounded.
-    auto limit = std::chrono::milliseconds(owner_->parts_.finish_timeout_ms);
-    auto end = std::chrono::steady_clock::now() + limit;
-    while (decision.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
-      if (owner_->stopping_ || std::chrono::steady_clock::now() > end) {
-        return Status(Code::kTimeout, "the snapshot was not installed in time");
-      }
-    }
-    try {
-      return decision.get();
-    } catch (const std::future_error&) {  // the raft thread stopped before running the task
-      return Status(Code::kCancelled, "the node is shutting down");
+    const auto end = std::chrono::steady_clock::now() +
+                     std::chrono::milliseconds(owner_->parts_.finish_timeout_ms);
+    for (;;) {
+      if (const std::optional<Status> decision = offer(staged, end)) return *decision;
+      if (Status s = check_wanted(); !s.ok()) return s;
+      if (std::chrono::steady_clock::now() > end) return not_in_time();
+      std::this_thread::sleep_for(std::chrono::milliseconds(10));
     }
   }
 
@@ -74,6 +63,42 @@ class SnapshotStreams::Incoming : public plugin::RxStream {
   }
 
  private:
+  static Status not_in_time() { return {Code::kTimeout, "the snapshot was not installed in time"}; }
+
+  Status check_wanted() const {
+    if (owner_->stopping_) return {Code::kCancelled, "the node is shutting down"};
+    if (owner_->parts_.state->is_replacing())
+      return {Code::kBusy, "a mirror's base is being installed"};
+    return Status();
+  }
+
+  // Returns nullopt while committed entries are unapplied. One of them may install a mirror's base,
+  // and would wait for this restore while the install waits for that entry.
+  std::optional<Status> offer(const std::shared_ptr<std::unique_ptr<StagedSnapshot>>& staged,
+                              std::chrono::steady_clock::time_point end) {
+    auto decided = std::make_shared<std::promise<std::optional<Status>>>();
+    auto decision = decided->get_future();
+    owner_->parts_.raft_thread->post([node = owner_->node_, staged, decided, header = header_] {
+      const raft::Index commit = node->raft().commit_index();
+      if (!node->failed() && node->raft().applied_index() < commit &&
+          commit < header.meta.last.index)
+        return decided->set_value(std::nullopt);
+      raft::SnapshotStaged event{{header.from}, {header.term}, header.meta};
+      node->on_snapshot_staged(std::move(event), header.cluster, std::move(*staged),
+                               [decided](const Status& status) { decided->set_value(status); });
+    });
+    // During shutdown, the raft thread drops the task or the Node fails it. The wait is always
+    // bounded.
+    while (decision.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
+      if (owner_->stopping_ || std::chrono::steady_clock::now() > end) return not_in_time();
+    }
+    try {
+      return decision.get();
+    } catch (const std::future_error&) {  // the raft thread stopped before running the task
+      return Status(Code::kCancelled, "the node is shutting down");
+    }
+  }
+
   SnapshotStreams* owner_;
   wire::SnapshotHeader header_;
   std::shared_ptr<plugin::Restore> restore_;

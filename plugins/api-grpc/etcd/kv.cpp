@@ -1,6 +1,7 @@
 #include "etcd/kv.hpp"
 
 #include <algorithm>
+#include <charconv>
 #include <span>
 
 #include <nlohmann/json.hpp>
@@ -29,23 +30,57 @@ Task<> compact(Call& call, const pb::CompactionRequest& request, pb::CompactionR
   co_await set_header_after_write(call, response->mutable_header());
 }
 
-}  // namespace
-
-Task<> range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response) {
+Task<> range_with(Call& call, kvs_read_options options, const pb::RangeRequest& request,
+                  pb::RangeResponse* response) {
   validate(request);
-  const kvs_read_options options =
-      read_options(request.serializable() ? KVS_READ_STALE : KVS_READ_LINEARIZABLE,
-                   static_cast<uint64_t>(std::max<int64_t>(request.revision(), 0)));
+  options.revision = static_cast<uint64_t>(std::max<int64_t>(request.revision(), 0));
   uint64_t revision = 0;
   const auto fill = [&](const Reader& reader) {
     revision = reader.revision();
     read_range(call, reader, request, response);
   };
-  if (request.serializable()) co_await catch_up(call);
+  if (options.consistency == KVS_READ_STALE) co_await catch_up(call);
   const ReadCost cost = request.range_end().empty() ? ReadCost::kSmall : ReadCost::kScan;
   co_await read(call, options, std::ref(fill), cost);
   if (options.revision != 0) revision = co_await local_revision(call);
   set_header(call, revision, response->mutable_header());
+}
+
+// The locks and elections of etcd's clients (client/v3/concurrency) are built on Range.  They order
+// the contenders by creation, and finally read their own key, which ends with its lease in hex.
+bool reads_lock_queue(const pb::RangeRequest& request) {
+  return request.sort_target() == pb::RangeRequest::CREATE || request.max_create_revision() != 0;
+}
+
+bool found_lock_key(const pb::RangeRequest& request, const pb::RangeResponse& response) {
+  if (!request.range_end().empty() || response.kvs().empty()) return false;
+  const std::string& key = request.key();
+  int64_t lease = 0;
+  std::from_chars(key.data() + (key.rfind('/') + 1), key.data() + key.size(), lease, 16);
+  return lease != 0 && lease == response.kvs(0).lease();
+}
+
+Task<> range_by_default(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response) {
+  co_await range_with(call, call.context().options.default_read, request, response);
+  if (!found_lock_key(request, *response)) co_return;
+  response->Clear();
+  co_await range(call, request, response);
+}
+
+Task<> handle_range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response) {
+  const bool has_default = call.context().options.default_read.consistency != KVS_READ_LINEARIZABLE;
+  // A stale node may not have reached a revision that the client has seen.
+  if (has_default && request.revision() <= 0 && !request.serializable() &&
+      !reads_lock_queue(request))
+    return range_by_default(call, request, response);
+  return range(call, request, response);
+}
+
+}  // namespace
+
+Task<> range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response) {
+  const uint32_t consistency = request.serializable() ? KVS_READ_STALE : KVS_READ_LINEARIZABLE;
+  return range_with(call, read_options(consistency), request, response);
 }
 
 Task<> put(Call& call, const pb::PutRequest& request, pb::PutResponse* response) {
@@ -98,7 +133,7 @@ Task<> delete_range(Call& call, const pb::DeleteRangeRequest& request,
 }
 
 void add_kv_service(Router* router) {
-  router->add(kProtocol, "/etcdserverpb.KV/Range", range);
+  router->add(kProtocol, "/etcdserverpb.KV/Range", handle_range);
   router->add(kProtocol, "/etcdserverpb.KV/Put", put);
   router->add(kProtocol, "/etcdserverpb.KV/DeleteRange", delete_range);
   router->add(kProtocol, "/etcdserverpb.KV/Txn", txn);

@@ -7,6 +7,7 @@
 
 namespace kvstore::grpc::etcd {
 
+// Ignores the option default_consistency.
 Task<> range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response);
 Task<> put(Call& call, const pb::PutRequest& request, pb::PutResponse* response);
 Task<> delete_range(Call& call, const pb::DeleteRangeRequest& request,

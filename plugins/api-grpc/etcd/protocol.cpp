@@ -54,6 +54,7 @@ Status translate(const EngineError& error) {
   if (error.code == "keyspace_not_found") return {Code::kNotFound, error.message};
   // After "invalid auth token", clients would send the password again.
   if (error.code == "tls_required") return {Code::kFailedPrecondition, error.message};
+  if (error.code == "standby") return {Code::kFailedPrecondition, error.message};
   switch (error.status) {
     case KVS_E_COMPACTED:
       return etcd_error(Code::kOutOfRange, "mvcc: required revision has been compacted");

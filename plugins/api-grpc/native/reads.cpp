@@ -46,7 +46,9 @@ class ChunkReader {
         request_(request),
         value_bytes_max_(value_bytes_max),
         range_(range_of(request.range())),
-        read_(call, read_options_of(request.read()),
+        read_(call,
+              request.has_read() ? read_options_of(request.read())
+                                 : call.context().options.default_read,
               range_.kind == KVS_RANGE_KEY ? ReadCost::kSmall : ReadCost::kScan),
         cursor_(request.cursor()),
         items_left_(request.limit() != 0 ? request.limit() : UINT64_MAX) {}

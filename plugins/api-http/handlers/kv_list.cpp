@@ -146,7 +146,7 @@ Task<> handle_kv_list(Context& context, const Request& request, Exchange& exchan
   const uint64_t deadline_ns = call.deadline_ns != 0 ? call.deadline_ns : now_ns + kDefaultScanNs;
   if (count_only) call.deadline_ns = deadline_ns;
   ListPlan plan = parse_plan(context, params, lines);
-  const kvs_read_options options = parse_read_options(params);
+  const kvs_read_options options = parse_read_options(params, context.config.default_read);
   if (lines && !count_only) {
     co_await stream_list(exchange, call, options, &plan, deadline_ns - now_ns);
     co_return;

@@ -4,6 +4,7 @@
 
 #include <kvstore/sdk/text/base64.hpp>
 
+#include "api/default_read.hpp"
 #include "handlers/kv_common.hpp"
 #include "handlers/routes.hpp"
 #include "text/etag.hpp"
@@ -73,7 +74,7 @@ Task<> handle_kv_get(Context& context, const Request& request, Exchange& exchang
   plan.raw = params.boolean("raw", request.accepts(kOctets));
   plan.if_match = tags_of(request, "If-Match");
   plan.if_none_match = tags_of(request, "If-None-Match");
-  const kvs_read_options options = parse_read_options(params);
+  const kvs_read_options options = parse_read_options(params, context.config.default_read);
   Response response;
   std::string tail;
   std::optional<ValuePieces> pieces;  // of a value that is not in its item
@@ -104,16 +105,13 @@ Task<> handle_kv_get(Context& context, const Request& request, Exchange& exchang
 
 }  // namespace
 
-kvs_read_options parse_read_options(const Params& params) {
-  kvs_read_options options = sdk::read_options(KVS_READ_LINEARIZABLE);
-  if (const std::string* consistency = params.text("consistency")) {
-    if (*consistency == "lease") {
-      options.consistency = KVS_READ_LEASE;
-    } else if (*consistency == "stale") {
-      options.consistency = KVS_READ_STALE;
-    } else if (*consistency != "linearizable") {
+kvs_read_options parse_read_options(const Params& params, const kvs_read_options& defaults) {
+  kvs_read_options options = defaults;
+  if (const std::string* name = params.text("consistency")) {
+    const auto consistency = api::parse_consistency(*name);
+    if (!consistency)
       throw bad_request("parameter \"consistency\" must be linearizable, lease or stale");
-    }
+    options = sdk::read_options(*consistency);
   }
   if (const auto staleness = params.duration_ms("max_staleness")) {
     if (options.consistency != KVS_READ_STALE) {

@@ -11,8 +11,8 @@ namespace kvstore::http {
 // The names of parse_read_options' parameters, for Params.
 #define KVS_HTTP_READ_PARAMS "consistency", "max_staleness", "min_revision", "revision"
 
-// Throws ApiError(400).
-kvs_read_options parse_read_options(const Params& params);
+// `defaults` apply unless the request names a consistency. Throws ApiError(400).
+kvs_read_options parse_read_options(const Params& params, const kvs_read_options& defaults);
 // Returns true if the read may have to wait for the leader or for a revision.
 bool read_may_wait(const Request& request);
 

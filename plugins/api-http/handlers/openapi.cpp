@@ -34,11 +34,21 @@ void add_refusals(ordered_json* path) {
   }
 }
 
+void expand_errors(ordered_json* path) {
+  for (ordered_json& operation : *path) {
+    if (!operation.is_object()) continue;
+    for (const auto& status : operation.value("x-kvstore-errors", ordered_json::array()))
+      operation["responses"][status.dump()]["$ref"] = "#/components/responses/Error";
+    operation.erase("x-kvstore-errors");
+  }
+}
+
 void add_paths(const ordered_json& fragment, ordered_json* paths) {
   for (const auto& [name, item] : fragment.at("paths").items()) {
     ordered_json path = item;
     const std::string also_at = path.value("x-kvstore-also-at", "");
     path.erase("x-kvstore-also-at");
+    expand_errors(&path);
     add_refusals(&path);
     (*paths)[name] = path;
     if (also_at.empty()) continue;

@@ -19,6 +19,7 @@ Router all_routes() {
   add_snapshot_routes(&router);
   add_namespace_routes(&router);
   add_keyspace_routes(&router);
+  add_mirror_routes(&router);
   add_auth_routes(&router);
   add_openapi_routes(&router);
   return router;

@@ -21,6 +21,7 @@ void add_admin_routes(Router* router);
 void add_snapshot_routes(Router* router);
 void add_namespace_routes(Router* router);
 void add_keyspace_routes(Router* router);
+void add_mirror_routes(Router* router);
 void add_auth_routes(Router* router);
 void add_openapi_routes(Router* router);
 

@@ -72,7 +72,8 @@ Tickets::Holder redeem_ticket(Context& context, const Request& request, const st
 // at that revision or a later one.
 Task<> handle_download(Context& context, const Request& request, Exchange& exchange) {
   const Params params(request.query, {"consistency", "max_staleness", "min_revision", "ticket"});
-  const kvs_read_options options = parse_read_options(params);
+  const kvs_read_options options =
+      parse_read_options(params, sdk::read_options(KVS_READ_LINEARIZABLE));
   kvs_call call = make_call(context, request, params);
   Tickets::Holder holder;
   if (const std::string* ticket = params.text("ticket")) {

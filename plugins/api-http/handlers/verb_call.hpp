@@ -34,6 +34,11 @@ class VerbCall {
   Task<> run(const kvs_call& call, const char* verb, Adjust adjust = {}) const {
     return respond(exchange_, call, verb, arguments.dump(), std::move(adjust));
   }
+  // Passes the body as it is.  Parsing a large one would delay the event loop.
+  Task<> run_on_body(const char* verb) const {
+    return respond(exchange_, make_call(context_, request_, params), verb,
+                   std::string(request_.body), {});
+  }
 
   const Params params;
   nlohmann::json arguments = nlohmann::json::object();

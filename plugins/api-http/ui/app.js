@@ -18,7 +18,7 @@ import { watchPage } from "./pages/watch.js";
 import { go, parseRoute } from "./routes.js";
 import { cluster, startSession } from "./session.js";
 import { setting, t } from "./settings.js";
-import { connectionNotice, header, SECTIONS } from "./shell.js";
+import { connectionNotice, header, SECTIONS, standbyNotice } from "./shell.js";
 import { loading } from "./widgets.js";
 
 // Name in the address -> [page, section of the navigation]
@@ -93,6 +93,7 @@ function view() {
     header(page),
     locked ? loginView(page.isDirty?.()) : h("main", { key: page.hash, tabindex: -1 },
       connectionNotice(page.section),
+      standbyNotice(),
       cluster.status ? page.view() : !cluster.error && loading()),
     !locked && dialogView(),
     toastView(),

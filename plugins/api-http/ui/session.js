@@ -9,7 +9,7 @@ import { repeat } from "./tasks.js";
 const END = "\u0100"; // sorts after every byte string
 
 /** `status` is the last response. `error` is set while it is out of date. */
-export const cluster = { status: null, error: null };
+export const cluster = { status: null, error: null, mirror: null };
 
 /** `permissions` is null if the user may do everything, or if they are not known yet. */
 export const user = { name: null, permissions: null, capabilities: [] };
@@ -46,6 +46,9 @@ export async function refreshUser(signal) {
 export function startSession() {
   repeat(null, 2000, refreshCluster);
   repeat(null, 15_000, refreshUser);
+  repeat(null, 2000, async (signal) => {
+    cluster.mirror = await get("/mirror", {}, { signal }).catch(() => null); // an old lag misleads
+  });
 }
 
 function covers(access, from, to) {

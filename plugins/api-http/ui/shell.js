@@ -3,6 +3,7 @@
 import { keyspace, login } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
+import { duration, size } from "./format.js";
 import { assess } from "./health.js";
 import { icon } from "./icons.js";
 import { link } from "./routes.js";
@@ -11,6 +12,8 @@ import { choose, setting, t, theme } from "./settings.js";
 import { badge, button, checkbox, errorNotice, iconButton, notice } from "./widgets.js";
 
 export const SECTIONS = ["overview", "keys", "watch", "leases", "members"];
+const MIRROR_SILENCE_MS = 5000;
+const LAG_MS_MAX = 60_000;
 
 function showShortcuts() {
   const rows = [
@@ -67,4 +70,18 @@ export function connectionNotice(section) {
   const { tone, title } = assess();
   if (section === "overview" || tone !== "bad") return null;
   return notice("warn", title, " ", h("a", { href: link("overview") }, t.seeOverview));
+}
+
+export function standbyNotice() {
+  const { role = "primary", peer, position, report, lag_ms, report_age_ms } = cluster.mirror ?? {};
+  if (role === "primary") return null;
+  const follows = role === "standby" || role === "copying";
+  const isSilent = !report.mirror || report_age_ms >= MIRROR_SILENCE_MS;
+  const behind = Math.max(0, report.source_revision - position.revision);
+  return notice(follows && !isSilent && !report.error && lag_ms <= LAG_MS_MAX ? "info" : "warn",
+    h("strong", t.roles[role]), follows ? t.source : t.newPrimary, h("code", peer.address),
+    follows && h("p", { "aria-live": "off" }, t.standbyLag(duration(lag_ms), behind),
+      isSilent ? t.mirrorSilent(duration(report_age_ms))
+        : report.copied_bytes > 0 && t.copyingBase(size(report.copied_bytes))),
+    report.error && h("p", t.lastError, h("code", report.error)));
 }

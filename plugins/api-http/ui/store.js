@@ -13,7 +13,7 @@ export function toItem(json) {
 }
 
 export async function list(query, signal) {
-  const page = await get("/kv", query, { signal });
+  const page = await get("/kv", { consistency: "linearizable", ...query }, { signal });
   return { ...page, items: page.items.map(toItem) };
 }
 

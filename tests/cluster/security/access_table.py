@@ -102,6 +102,15 @@ API = {
     "PUT /namespaces/{prefix}": Row(ROOT, at("/namespaces/new", {"keys_max": 1}), "namespace.put"),
     "DELETE /namespaces/{prefix}": Row(ROOT, lambda s: {"path": s.namespace()}, "namespace.delete"),
 
+    "GET /mirror": Row(USER, verb="mirror.status"),
+    "POST /mirror/feed": Row(BACKUP, lambda s: {"body": {"from": s.feed_head()}}, "mirror.feed"),
+    "POST /mirror/value": Row(BACKUP, sends({"key_base64": "ay9wbGFudGVkLWtleQ=="}), "mirror.value"),
+    "POST /mirror/digest": Row(BACKUP, sends({"revision": 0}), "mirror.digest"),
+    "POST /mirror/upload": Row(ROOT, sends({"upload_id": 1}), "mirror.upload"),
+    # With another version, the node stays a primary.
+    **{f"POST /mirror/{step}": Row(ROOT, sends({"version": 9}), f"mirror.{step}", 409)
+       for step in ("follow", "install", "apply", "report", "demote", "promote")},
+
     "GET /auth": Row(USER, verb="auth.status"),
     "PUT /auth": Row(ROOT, sends({"state": "off"}), "auth.set"),
     "POST /auth/login": Row(ANYONE, sends({"user": "root", "password": ROOT_PASSWORD}), "auth.login"),

@@ -176,6 +176,15 @@ def test_required_tls():
         equal(read_to_end(connect(port)), b"")
 
 
+def test_a_standby_refuses_writes():
+    with Cluster() as cluster:
+        port = add_redis(cluster[0])
+        equal(cli(port, None, "SET k 1"), ["OK"])
+        ok(cluster[0], "POST", "/mirror/demote", {"peer": {"cluster_id": "east", "address": "east:8081"}})
+        refusal = "ERR this cluster is no longer the primary: send writes to the primary at east:8081"
+        equal(cli(port, None, "SET k 2", "DEL k", "INCR k", "GET k"), [refusal] * 3 + ["1"])
+
+
 def test_optional_tls():
     pki = Pki()
     remote = subprocess.check_output(["hostname", "-I"], text=True).split()[0]

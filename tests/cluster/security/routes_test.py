@@ -89,6 +89,9 @@ class Scene:
     def keyspace(self):
         return succeed(self.root, "POST", "/keyspaces", {"name": self._node.new_name()})["name"]
 
+    def feed_head(self):
+        return succeed(self.root, "GET", "/mirror")["head"]
+
     def pending_member(self):
         self.root.cluster.MemberAdd(peerURLs=["http://" + table.UNUSED_ADDRESS])
         return self._other_members()[0]

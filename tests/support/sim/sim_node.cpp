@@ -150,6 +150,10 @@ void SimNode::start(const node::TopologyPtr& topology) {
       unsynced_.push_back({{ops.begin(), ops.end()}, mark});
     };
   }
+  store_->on_replace_all = [this] {
+    durable_ = store_->data();
+    unsynced_.clear();
+  };
   Result<std::unique_ptr<kv::StateMachine>> opened =
       kv::StateMachine::open(store_.get(), config.options.feature_level_max, config.limits);
   KVS_ASSERT(opened.ok());

@@ -153,6 +153,28 @@ TEST_CASE("pruning removes only old partial files") {
   CHECK(after.parts[0].time_ms == kDay - kHour);
 }
 
+TEST_CASE("a file with only rules continues a base of its revision") {
+  CHECK(ChangeFile{8, 7, kMonday}.name() == "000000000007-20260302T000000.000Z.rules");
+  const Catalog catalog = pruned({base(3, 10), changes(4, 3, 20), changes(4, 7, 30), base(7, 40),
+                                  changes(8, 9, 60), changes(8, 7, 50), changes(10, 9, 70)},
+                                 "last=1");
+  CHECK(catalog.changes.size() == 3);
+  CHECK(text_of(catalog.newest_chain()) == "7 8-7 8-9 10-9");
+  CHECK(catalog.periods().back().last_time_ms == 70);
+}
+
+TEST_CASE("rules begin after the last event that was dropped") {
+  std::string records;
+  for (uint64_t n = 1; n <= 4; n++)
+    kv::append_feed_record(kv::SystemEvent{n, 100 * n, 0, {"ns/a"}, {"v"}}, &records);
+  RuleChanges rules;
+  REQUIRE(rules.add_events(records, /*bytes_max=*/15).ok());
+  CHECK((rules.begin == 100 && rules.events.size() == 3));
+  rules.drop_before(3);
+  CHECK((rules.begin == 200 && rules.events.size() == 2));
+  CHECK_FALSE(rules.add_events(records.substr(0, 5)).ok());
+}
+
 const std::vector<Change> kChanges = {
     {.revision = 5, .time_ms = 50, .user = "ann", .key = "a", .value = "1", .version = 2},
     {.revision = 5,

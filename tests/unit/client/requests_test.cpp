@@ -209,7 +209,7 @@ TEST_CASE("a stream asks for lines, and a sink can end it") {
   CHECK(result.error().kind == ErrorKind::kCancelled);
   const SeenRequest request = only_request(server);
   CHECK(request.headers.at("accept") == "application/x-ndjson");
-  CHECK(request.query == "revision=4&prefix=p&reverse=true");
+  CHECK(request.query == "consistency=linearizable&revision=4&prefix=p&reverse=true");
 }
 
 TEST_CASE("keys are percent-encoded whole, so that no path rule changes them") {
@@ -271,7 +271,7 @@ TEST_CASE("get asks for JSON, or for the bytes when there is a sink") {
   CHECK(bytes == "raw bytes");
   CHECK(raw->item.mod_revision == 9);
   CHECK(server.requests()[0].query == "consistency=stale");
-  CHECK(server.requests()[1].query.empty());
+  CHECK(server.requests()[1].query == "consistency=linearizable");
 }
 
 TEST_CASE("reads carry their bounds") {
@@ -359,8 +359,8 @@ TEST_CASE("list follows cursors up to the limit") {
   CHECK(items[1].value_bytes == 5000000);
   CHECK(items[2].key == "z");
   CHECK_FALSE(items[2].value_omitted);
-  CHECK(server.requests()[0].query == "prefix=p%26q&limit=3");
-  CHECK(server.requests()[1].query == "prefix=p%26q&limit=1&cursor=c%2F1");
+  CHECK(server.requests()[0].query == "consistency=linearizable&prefix=p%26q&limit=3");
+  CHECK(server.requests()[1].query == "consistency=linearizable&prefix=p%26q&limit=1&cursor=c%2F1");
 }
 
 TEST_CASE("a list without a limit ends with the last page, and a sink can end it earlier") {
@@ -378,7 +378,7 @@ TEST_CASE("a list without a limit ends with the last page, and a sink can end it
   REQUIRE(all);
   CHECK(seen == 2);
   CHECK_FALSE(all->more);
-  CHECK(server.requests()[0].query == "limit=1000&keys_only=true");
+  CHECK(server.requests()[0].query == "consistency=linearizable&limit=1000&keys_only=true");
   const auto stopped = client.list(options, [](const Item&) { return false; });
   REQUIRE_FALSE(stopped);
   CHECK(stopped.error().kind == ErrorKind::kCancelled);

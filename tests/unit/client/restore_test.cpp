@@ -15,7 +15,7 @@ using Values = std::map<std::string, std::string>;
 
 // A base at revision 1 and time 1000 with the keys a to d, and one change file up to time 9000.
 struct Backup {
-  explicit Backup(const std::vector<backup::Change>& changes) {
+  explicit Backup(const std::vector<backup::Change>& changes, uint32_t level = kv::kMirrorLevel) {
     REQUIRE(::mkdtemp(dir.data()) != nullptr);
     destination = backup::Destination::open(dir).value();
     wire::SnapshotFileHeader header;
@@ -29,6 +29,7 @@ struct Backup {
 
     using kv::test::put;
     kv::test::Machine m;
+    m.apply(kv::RaiseLevel{level});
     m.apply({put("a", "0"), put("b", "0"), put("c", "0"), put("d", "0")});
     auto view = m.store.open_view();
     std::string bytes = wire::encode_snapshot_file_header(header);
@@ -55,6 +56,32 @@ struct Backup {
     const Status read = read_keys(&reader, "", take, bytes_max);
     REQUIRE_MESSAGE(read.ok(), read.message());
     return found;
+  }
+
+  // Adds a file without changes of keys.
+  void add(const backup::ChangeFile& file, const backup::RuleChanges& rules) {
+    backup::ChangeWriter writer(backup::ScratchFile::create().value(), catalog.cluster, file.first,
+                                nullptr, /*with_rules=*/true);
+    REQUIRE(writer.add_rules(rules).ok());
+    catalog.changes.push_back(writer.finish(file.last, file.time_ms).value());
+    REQUIRE(destination->put(catalog.path_of(file), writer.file()).ok());
+  }
+
+  // Returns the values of the events, and "?" if some may be missing.
+  std::string rules(const Moment& moment) const {
+    MomentReader reader(destination.get(), catalog, nullptr, moment);
+    std::string found;
+    const auto skip = [](const auto&) { return Status(); };
+    const Status read = reader.choose([&] {
+      if (Status s = reader.read_changes(skip); !s.ok()) return s;
+      REQUIRE(reader.read_base(skip, skip).ok());
+      return reader.read_rules([&](const kv::SystemEvent& event) {
+        found += event.values.front();
+        return Status();
+      });
+    });
+    REQUIRE_MESSAGE(read.ok(), read.message());
+    return reader.has_all_rules() ? found : found + "?";
   }
 
   std::string dir = (std::filesystem::temp_directory_path() / "kvs-restore.XXXXXX").string();
@@ -89,6 +116,41 @@ TEST_CASE("restore: more changed keys than fit in memory are read in several pas
   for (const char* key : {"c", "a", "b", "d"}) changed.add(change(2, 0, key, "1"));
   CHECK(changed.existing() == 2);
   CHECK(changed.end() == "c");
+}
+
+const kv::SystemEvent kA{2, 100, 9100, {"ns/x"}, {"a"}}, kB{4, 200, 9400, {"ns/x"}, {"b"}},
+    kC{6, 300, 9700, {"ns/x"}, {"c"}};
+
+TEST_CASE("restore: each change of the rules up to the moment is delivered once") {
+  Backup backup({change(2, 2000, "a", "2")});
+  backup.add({3, 4, 9300}, {0, 200, 4, {kA, kB}});
+  backup.add({3, 6, 9600}, {0, 250, 6, {kA, kB}});
+  backup.add({7, 6, 9700}, {200, 300, 6, {kC}});
+  CHECK(backup.rules({}) == "abc");
+  CHECK(backup.rules({1, {}}) == "");
+  CHECK(backup.rules({2, {}}) == "?");  // its file has format 1
+  CHECK(backup.rules({4, {}}) == "a");
+  CHECK(backup.rules({6, {}}) == "ab");
+  CHECK(backup.rules({{}, 9399}) == "a");
+  CHECK(backup.rules({{}, 9400}) == "ab");
+  CHECK(backup.rules({{}, 9700}) == "abc");
+  std::filesystem::resize_file(
+      backup.dir + "/" + backup.catalog.path_of(backup.catalog.changes.back()), 20);
+  CHECK(backup.rules({}) == "ab?");
+}
+
+TEST_CASE("restore: rules end where a change of them may be missing") {
+  Backup backup({change(2, 2000, "a", "2")});
+  backup.add({3, 5, 9500}, {0, 100, 3, {kA}});  // the feed could not be read
+  CHECK(backup.rules({}) == "a?");
+  backup.add({6, 7, 9800}, {200, 300, 7, {kC}});
+  CHECK(backup.rules({}) == "a?");
+  backup.add({6, 8, 9900}, {100, 300, 8, {kB, kC}});
+  CHECK(backup.rules({}) == "abc");
+
+  Backup old({change(2, 2000, "a", "2")}, kv::kMirrorLevel - 1);
+  old.add({3, 5, 9500}, {0, 100, 5, {kA}});
+  CHECK(old.rules({}) == "?");
 }
 
 }  // namespace

@@ -96,7 +96,7 @@ TEST_CASE("save writes the received bytes and describes the snapshot") {
   CHECK(dir.count() == 1);
   REQUIRE(seen.size() == 1);
   CHECK(seen[0].path == "/api/v1/admin/snapshot");
-  CHECK(seen[0].query.empty());
+  CHECK(seen[0].query == "consistency=linearizable");
 
   const CliResult again = save({dir.at("f")}, binary(bytes), &seen);
   CHECK(again.code == 5);

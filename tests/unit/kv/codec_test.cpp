@@ -68,7 +68,8 @@ std::vector<std::string> sample_commands() {
         Command(Compact{123456, 1000}), Command(Compact{7, 1, true}),
         Command(LeaseGrant{300, 5000}), Command(LeaseEnd{{{300, 7}, {private_lease_id(9, 1), 0}}}),
         Command(LeaseEnd{}), Command(RaiseLevel{3}), Command(BumpRevision{1'000'000}),
-        Command(identified_txn()), Command(revision_txn())})
+        Command(identified_txn()), Command(revision_txn()),
+        Command(MirrorCommand{"step", "secret"})})
     out.push_back(encode_command(command));
   out.push_back(encode_command(auth::Change{3, {{"k", "v"}}, {"d"}}, {1, 2, 3, 4}));
   stamp_unix_time(&out.emplace_back(encode_command(sample_txn())), 1'800'000'000'000);
@@ -117,7 +118,7 @@ TEST_CASE("commands survive their encoding") {
   }
 }
 
-TEST_CASE("only commands that change keys get a Unix time, which can be replaced and removed") {
+TEST_CASE("commands that change keys get a Unix time, which can be replaced and removed") {
   for (const Command& command :
        {Command(sample_txn()), Command(revision_txn()), Command(LeaseEnd{{{3, 7}}})}) {
     const std::string plain = encode_command(command, {.user = 5});
@@ -136,6 +137,16 @@ TEST_CASE("only commands that change keys get a Unix time, which can be replaced
   std::string other = encode_command(Checkpoint{});
   stamp_unix_time(&other, 1);
   CHECK(other == encode_command(Checkpoint{}));
+}
+
+TEST_CASE("changes of rules and namespaces get a Unix time only from the mirror's level") {
+  for (const Command& command : {Command(auth::Change()), Command(NamespaceChange{"n"})}) {
+    std::string encoded = encode_command(command);
+    stamp_unix_time(&encoded, 5, kMirrorLevel - 1);
+    CHECK(encoded == encode_command(command));
+    stamp_unix_time(&encoded, 5, kMirrorLevel);
+    CHECK(decode_command(encoded).value().unix_time_ms == 5);
+  }
 }
 
 TEST_CASE("a change has the previous format unless it has an origin") {

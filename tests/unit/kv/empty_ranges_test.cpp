@@ -26,6 +26,9 @@ class ScanNotes final : public Store {
     }
     return store_.write(ops, applied);
   }
+  Status replace_all(const PairSource& pairs, const AppliedMark& applied) override {
+    return store_.replace_all(pairs, applied);
+  }
   Result<std::unique_ptr<View>> open_view() override {
     return std::unique_ptr<View>(std::make_unique<Noting>(this, store_.open_view().value()));
   }

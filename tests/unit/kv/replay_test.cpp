@@ -2,6 +2,7 @@
 // bounded history and leases.  Changes that do not continue the state are refused.
 // Method: random and fixed commands on a memory store.  The changes pass through the replay file.
 #include "kv/apply/replayer.hpp"
+#include "kv/mirror/queries.hpp"
 #include "kv/records/namespace_records.hpp"
 #include "kv/watch/change_reader.hpp"
 #include "support/sample_rules.hpp"
@@ -36,7 +37,8 @@ void record_revision(Machine& m, std::string* file) {
   auto view = m.store.open_view();
   const auto take = [&](const ChangeView& change) {
     const ItemView& now = change.now;
-    const std::string value = now.in_parts ? whole_value(**view, now.key, now.value_bytes) : "";
+    const std::string value =
+        now.in_parts ? whole_value(**m.store.open_view(), now.key, now.value_bytes) : "";
     for (size_t at = 0; at < value.size(); at += kPartBytes)
       wire::append_replay_part(file, Bytes(value).substr(at, kPartBytes));
     wire::append_replay_change(file, {change.revision, now.key, now.version, now.create_revision,
@@ -108,6 +110,45 @@ TEST_CASE("replay: access rules and quotas reject nothing, and apply again after
   CHECK(m.apply({put("a", "1")}).code == Code::kUnauthenticated);
 }
 
+TEST_CASE("replay: events change the access rules and namespaces, and none may be missing") {
+  using kvstore::test::rules_change;
+  Machine source, copy;
+  for (Machine* m : {&source, &copy}) m->apply(RaiseLevel{kMirrorLevel});
+  auth::Change revocation = rules_change(1, auth::Mode::kOff);
+  revocation.deletes = {std::string(auth::kUserPrefix) + "bob"};
+  for (const Command& command :
+       std::vector<Command>{kvstore::test::sample_rules(auth::Mode::kOff), revocation,
+                            rules_change(2, auth::Mode::kOn)}) {
+    source.apply(
+        {NamespaceChange{"n/", false, 7, 0}, NamespaceChange{"x/"}, NamespaceChange{"x/", true}});
+    REQUIRE(source.apply(command).code == Code::kOk);
+  }
+  const FeedPage page = *serve_query(**source.store.open_view(), FeedQuery{.only_rules = true});
+  std::vector<FeedRecord> records = *decode_feed(page.records);
+  Code expected = Code::kOk;
+  SUBCASE("all") {}
+  SUBCASE("without the revocation") {
+    records.erase(records.begin() + 7);
+    expected = Code::kCorrupt;
+  }
+  std::string file;
+  wire::append_replay_change(&file, {2, "n/a", 1, 2, 0, 0, "1"});
+  for (const FeedRecord& record : records) {
+    if (const auto* event = std::get_if<SystemEvent>(&record))
+      wire::append_replay_event(&file, *event);
+  }
+  const std::string secret(auth::kSecretBytes, 'n');
+  Result<Replayer> replayer = Replayer::open(&copy.store, {}, secret);
+  REQUIRE(wire::ReplayFileReader(&*replayer).feed(file).ok());
+  REQUIRE(replayer->finish(kNewRevision).code() == expected);
+  if (expected != Code::kOk) return;
+  copy.reopen();
+  const auth::RulesPtr rules = copy.machine->rules();
+  CHECK((rules->mode() == auth::Mode::kOn && rules->user("alice") && !rules->user("bob")));
+  CHECK(rules->settings().session_secret == secret);
+  CHECK((*read_namespaces(**copy.store.open_view()) == std::vector{Namespace{"n/", 7, 0, 1, 4}}));
+}
+
 TEST_CASE("replay: leases get the TTL that the backup knows, and those without keys end") {
   Machine m;
   m.apply({LeaseGrant{1, 1'000}, LeaseGrant{2, 2'000}, LeaseGrant{3, 3'000}});
@@ -174,7 +215,8 @@ TEST_CASE("replay: changes that do not continue the state are refused") {
 
 TEST_CASE("replay: malformed records are refused") {
   using namespace std::string_view_literals;
-  for (const Bytes file : {"\xff\xff\xff\x7f"sv, "\1\0\0\0\2"sv, "\7\0\0\0\3\1\0\0\0\0\0"sv}) {
+  for (const Bytes file : {"\xff\xff\xff\x7f"sv, "\1\0\0\0\2"sv, "\7\0\0\0\3\1\0\0\0\0\0"sv,
+                           "\7\0\0\0\4\1\0\0\0\0\0"sv}) {
     Machine m;
     Result<Replayer> replayer = Replayer::open(&m.store);
     CHECK(wire::ReplayFileReader(&*replayer).feed(file).code() == Code::kCorrupt);

@@ -89,7 +89,7 @@ TEST_CASE("versions that do not overlap are INCOMPATIBLE and named") {
   Status s =
       decode_handshake(*encode_handshake(with_versions(kVersionMax + 1, kVersionMax + 3))).status();
   CHECK(s.code() == Code::kIncompatible);
-  CHECK(s.message() == "handshake: the peer has feature levels 11..13, this node has 3..10");
+  CHECK(s.message() == "handshake: the peer has feature levels 12..14, this node has 3..11");
   CHECK(decode_handshake(*encode_handshake(with_versions(0, 0))).status().code() ==
         Code::kIncompatible);
   s = decode_handshake(*encode_handshake(with_versions(1, 1))).status();
@@ -124,6 +124,20 @@ TEST_CASE("the moment of a backup is a field that older versions skip") {
   });
   CHECK(*encode_handshake(restoring) == bytes);
   CHECK(*decode_handshake(bytes) == restoring);
+}
+
+TEST_CASE("the zone is a field that older versions skip") {
+  const auto with_field = [](Bytes field) {
+    return forged(sample(), [field](std::string& b) {
+      b.pop_back();  // the empty extension
+      Encoder(&b).bytes(field);
+    });
+  };
+  Handshake placed = sample();
+  placed.zone = {"eu", 1};
+  CHECK(*encode_handshake(placed) == with_field("\7\4\2eu\1"));
+  CHECK(*decode_handshake(with_field("\7\4\2eu\1")) == placed);
+  CHECK(*decode_handshake(with_field("\7\3\2eu")) == sample());  // truncated
 }
 
 TEST_CASE("trailing fields of a newer version are skipped") {

@@ -198,6 +198,10 @@ class Client {
   // The same for /api/v1/namespaces + `path`, such as ("PUT", "/app%2F", R"({"keys_max":9})").
   Result<std::string> namespaces_json(const std::string& method, const std::string& path,
                                       std::string_view document = {});
+  // The protocol of a mirror.  Posts `document` to /api/v1/mirror/`verb`, or gets /api/v1/mirror if
+  // `verb` is empty.  Returns the response unchecked.  All verbs are safe to repeat, and are
+  // retried.
+  Result<std::string> mirror_json(const std::string& verb, std::string_view document = {});
 
  private:
   Result<AddResult> admit(std::string_view document);

@@ -33,6 +33,13 @@ struct Token {
   uint64_t expires_ms = 0;  // Unix time; 0: unknown
 };
 
+// Selects the server for get(), list(), stream() and watch().  It does not affect their
+// consistency.
+enum class ReadFrom {
+  kAny,      // the same as for other calls
+  kNearest,  // the fastest in ClientOptions::zone, then the fastest of the others
+};
+
 struct ClientOptions {
   // Base URLs, "https://host:port" or "http://host:port", tried in this order.  At least one, at
   // most 64.  "host:port" means https if `tls` names a file, and http otherwise.
@@ -63,6 +70,9 @@ struct ClientOptions {
   // keyspace has its own cluster id and users.  A server that does not host it redirects the
   // client.
   std::string keyspace{};
+  // With kNearest, background threads measure `servers` at the first read, and at most every 30 s.
+  ReadFrom read_from = ReadFrom::kAny;
+  std::string zone{};  // where this client runs, for kNearest; empty: unknown
 };
 
 // Response metadata.
@@ -188,6 +198,7 @@ struct Member {
   uint64_t lag = 0;
   std::string problem{};           // why it is not participating; empty if no problem is known
   std::vector<PluginUse> plugins;  // empty if unknown to the contacted node
+  std::string zone{};              // empty if it has none, or if unknown to the contacted node
 };
 
 // The position up to which a node's state is known to be durable.

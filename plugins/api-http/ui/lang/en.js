@@ -25,6 +25,7 @@ export default {
     invalid_token: "The session or service key is not valid. Log in, then try again.",
     precondition_failed: "Another client has just changed this key. Check it, then try again.",
     lease_not_found: "The lease has expired or was revoked.",
+    standby: "This copy is read-only. Make the change on the primary.",
   },
 
   // Login
@@ -176,6 +177,16 @@ export default {
     ok: "Healthy", moving: "Moving", degraded: "Degraded", unavailable: "No leader",
     joining: "joining", leaving: "leaving", unreachable: "down", lost: "lost", learner: "learner",
   },
+
+  // Standbys
+  roles: {
+    standby: "Read-only standby. ", copying: "Read-only standby, waiting for its first copy. ",
+    demoted: "Read-only: demoted by a switch. ", fenced: "Read-only: fenced after a failover. ",
+  },
+  source: "Source: ", newPrimary: "New primary: ", lastError: "Last error: ",
+  standbyLag: (time, n) => `Lag: ${time}, ${count(n, "revision")}. `,
+  copyingBase: (size) => `Copying a base: ${size} so far.`,
+  mirrorSilent: (time) => `No mirror has reported for ${time}.`,
 
   // Members
   member: "Member", role: "Role", lag: "Lag", raftAddress: "Raft address", version: "Version",

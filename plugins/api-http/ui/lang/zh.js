@@ -23,6 +23,7 @@ export default {
     invalid_token: "会话或服务密钥无效，请登录后重试。",
     precondition_failed: "其他客户端刚刚修改了此键，请确认后重试。",
     lease_not_found: "租约已过期或已被撤销。",
+    standby: "此副本只读，请在主集群上修改。",
   },
 
   // Login
@@ -174,6 +175,16 @@ export default {
     ok: "正常", moving: "迁移中", degraded: "降级", unavailable: "无领导者",
     joining: "加入中", leaving: "退出中", unreachable: "无响应", lost: "已丢失", learner: "学习者",
   },
+
+  // Standbys
+  roles: {
+    standby: "只读备集群。", copying: "只读备集群，等待首次复制。",
+    demoted: "只读：已因切换而降为备用。", fenced: "只读：故障转移后已被隔离。",
+  },
+  source: "源集群：", newPrimary: "新的主集群：", lastError: "最近的错误：",
+  standbyLag: (time, n) => `滞后 ${time}，${n} 个修订。`,
+  copyingBase: (size) => `正在全量复制，已完成 ${size}。`,
+  mirrorSilent: (time) => `镜像进程已有 ${time}未报告。`,
 
   // Members
   member: "成员", role: "角色", lag: "滞后", raftAddress: "Raft 地址", version: "版本",

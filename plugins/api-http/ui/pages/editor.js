@@ -1,17 +1,11 @@
 // Edits a value. A save succeeds only if the key is unchanged. Otherwise the user sees both edits.
 
-import { fromHex, fromText, parseName, showName } from "../bytes.js";
-import { confirmDiscard, toast } from "../dialog.js";
 import { hasConflictMarkers, merge } from "../diff.js";
-import { focus, h } from "../dom.js";
-import { number } from "../format.js";
-import { t } from "../settings.js";
-import { put, read } from "../store.js";
-import { action } from "../tasks.js";
-import { cached, diffView, hexLines, indentJson, isJson, readableText } from "../value.js";
 import {
-  bind, button, errorNotice, expiry, field, form, input, notice, segments, select,
-} from "../widgets.js";
+  action, bind, button, cached, confirmDiscard, diffView, errorNotice, expiry, field, focus, form,
+  fromHex, fromText, h, hexLines, indentJson, input, isJson, notice, number, parseName, put, read,
+  readableText, segments, select, showName, t, toast,
+} from "./shared.js";
 
 // A text area turns every line break into \n. A "codec" converts between it and the bytes.
 // `decode` returns null if the text cannot represent the bytes, and `encode` if it is invalid.

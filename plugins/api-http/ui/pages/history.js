@@ -1,16 +1,11 @@
 // The retained versions of a key, with their differences. Also works for a deleted key.
 
-import { showName } from "../bytes.js";
-import { openDialog, toast } from "../dialog.js";
-import { h } from "../dom.js";
-import { author, dateTime, number } from "../format.js";
-import { mayKey } from "../session.js";
-import { t } from "../settings.js";
-import { expiryOf, oldestRevision, put, read, readBlob, watch } from "../store.js";
-import { action } from "../tasks.js";
-import { cached, changeSummary, diffView, formatsOf, valueView } from "../value.js";
-import { badge, button, empty, errorNotice, loading, segments } from "../widgets.js";
 import { download, keyHead } from "./key.js";
+import {
+  action, author, badge, button, cached, changeSummary, dateTime, diffView, empty, errorNotice,
+  expiryOf, formatsOf, h, loading, mayKey, number, oldestRevision, openDialog, put, read, readBlob,
+  segments, showName, t, toast, valueView, watch,
+} from "./shared.js";
 
 const VERSIONS_MAX = 500;
 const KEPT_VALUE_BYTES_MAX = 16_384;

@@ -1,21 +1,12 @@
 // The value of one key, and the page for a new key.
 
-import { parentOf, showName, toText } from "../bytes.js";
-import { openDialog, toast } from "../dialog.js";
-import { h, redraw } from "../dom.js";
-import { author, dateTime, number, size } from "../format.js";
-import { icon } from "../icons.js";
-import { go, link } from "../routes.js";
-import { mayKey } from "../session.js";
-import { t } from "../settings.js";
-import { oldestRevision, read, readBlob, remove, watch } from "../store.js";
-import { action } from "../tasks.js";
-import { cached, formatsOf, valueView } from "../value.js";
-import {
-  breadcrumbs, button, empty, errorNotice, expiry, facts, iconButton, loading, pageHead, saveFile,
-  segments,
-} from "../widgets.js";
 import { editor } from "./editor.js";
+import {
+  action, author, breadcrumbs, button, cached, dateTime, empty, errorNotice, expiry, facts,
+  formatsOf, go, h, icon, iconButton, link, loading, mayKey, number, oldestRevision, openDialog,
+  pageHead, parentOf, read, readBlob, redraw, remove, saveFile, segments, showName, size, t, toast,
+  toText, valueView, watch,
+} from "./shared.js";
 
 /** The heading and the tabs of the pages "key" and "history". */
 export function keyHead(key, current, ...actions) {

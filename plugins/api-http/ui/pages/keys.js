@@ -1,20 +1,11 @@
 // One level of keys, or the results of a search below a prefix.
 
-import { get, write } from "../api.js";
-import { bytesField, fromText, parentOf, parseName, showName, toText } from "../bytes.js";
-import { openDialog, toast } from "../dialog.js";
-import { focus, h, redraw } from "../dom.js";
-import { number, size } from "../format.js";
-import { icon } from "../icons.js";
-import { go, link } from "../routes.js";
-import { mayPrefix, mayWriteAny } from "../session.js";
-import { t } from "../settings.js";
-import { list } from "../store.js";
-import { action, repeat, sleep } from "../tasks.js";
 import {
-  breadcrumbs, button, empty, errorNotice, expiry, form, iconButton, input, liveBadge, loading,
-  nameLink, pageHead, pager, readableRanges, select, table,
-} from "../widgets.js";
+  action, breadcrumbs, button, bytesField, empty, errorNotice, expiry, focus, form, fromText, get,
+  go, h, icon, iconButton, input, link, list, liveBadge, loading, mayPrefix, mayWriteAny, nameLink,
+  number, openDialog, pageHead, pager, parentOf, parseName, readableRanges, redraw, repeat, select,
+  showName, size, sleep, t, table, toast, toText, write,
+} from "./shared.js";
 
 const PAGE_ITEMS = 200;
 const FLASH_MS = 900;

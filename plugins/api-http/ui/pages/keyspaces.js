@@ -1,14 +1,9 @@
 // The keyspaces and their replicas. Each has its own users, so a link to one loads the page again.
 
-import { get, request } from "../api.js";
-import { openDialog, toast } from "../dialog.js";
-import { h } from "../dom.js";
-import { ago, number, size } from "../format.js";
-import { consoleUrl } from "../health.js";
-import { cluster, user } from "../session.js";
-import { t } from "../settings.js";
-import { repeat } from "../tasks.js";
-import { badge, button, errorNotice, field, input, loading, pageHead, table } from "../widgets.js";
+import {
+  ago, badge, button, cluster, consoleUrl, errorNotice, field, get, h, input, loading, number,
+  openDialog, pageHead, repeat, request, size, t, table, toast, user,
+} from "./shared.js";
 
 const TONES = { ok: "good", moving: "info", degraded: "warn", unavailable: "bad" };
 

@@ -1,16 +1,9 @@
 // The list of leases, and one lease with its keys.
 
-import { get, request } from "../api.js";
-import { bytesField, showName } from "../bytes.js";
-import { openDialog, toast } from "../dialog.js";
-import { h, redraw } from "../dom.js";
-import { duration } from "../format.js";
-import { go, link } from "../routes.js";
-import { t } from "../settings.js";
-import { repeat } from "../tasks.js";
 import {
-  button, empty, errorNotice, facts, field, input, loading, nameLink, pageHead, pager, table,
-} from "../widgets.js";
+  button, bytesField, duration, empty, errorNotice, facts, field, get, go, h, input, link, loading,
+  nameLink, openDialog, pageHead, pager, redraw, repeat, request, showName, t, table, toast,
+} from "./shared.js";
 
 const PAGE_LEASES = 100;
 const pathOf = (id) => `/leases/${encodeURIComponent(id)}`;

@@ -1,11 +1,9 @@
 // The form that replaces the page while the server requires a user.
 
-import { logIn, login } from "../api.js";
-import { focus, h } from "../dom.js";
-import { refreshUser, user } from "../session.js";
-import { t } from "../settings.js";
-import { action } from "../tasks.js";
-import { button, errorNotice, field, form, input, notice, segments } from "../widgets.js";
+import {
+  action, button, errorNotice, field, focus, form, h, input, logIn, login, notice, refreshUser,
+  segments, t, user,
+} from "./shared.js";
 
 const entry = { user: "", password: "", serviceKey: "" };
 const task = action();

@@ -1,16 +1,10 @@
 // The members of the cluster, changes of membership, and maintenance.
 
-import { apiUrl, get, login, request } from "../api.js";
-import { openDialog, toast } from "../dialog.js";
-import { h } from "../dom.js";
-import { number } from "../format.js";
-import { consoleUrl, isVoter, problemsOf, responds, spareVoters } from "../health.js";
-import { can, cluster, refreshCluster } from "../session.js";
-import { t } from "../settings.js";
-import { action } from "../tasks.js";
 import {
-  badge, button, checkbox, errorNotice, field, input, notice, pageHead, saveFile, table,
-} from "../widgets.js";
+  action, apiUrl, badge, button, can, checkbox, cluster, consoleUrl, errorNotice, field, get, h,
+  input, isVoter, login, notice, number, openDialog, pageHead, problemsOf, refreshCluster, request,
+  responds, saveFile, spareVoters, t, table, toast,
+} from "./shared.js";
 
 // The members of other keyspaces follow from their replicas.
 const managesMembers = () => can("members") && !cluster.status.group;

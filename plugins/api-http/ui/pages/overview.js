@@ -1,19 +1,11 @@
 // Health, key figures, members and the charts of this node.
 
-import { get } from "../api.js";
-import { showName, toText } from "../bytes.js";
 import { chart } from "../chart.js";
-import { h } from "../dom.js";
-import { ago, measure, milliseconds, number, size } from "../format.js";
-import { assess, consoleUrl } from "../health.js";
-import { icon } from "../icons.js";
-import { link } from "../routes.js";
-import { cluster, mayPrefix } from "../session.js";
-import { t } from "../settings.js";
-import { list } from "../store.js";
-import { repeat } from "../tasks.js";
-import { errorNotice, facts, segments } from "../widgets.js";
 import { memberTable } from "./members.js";
+import {
+  ago, assess, cluster, consoleUrl, errorNotice, facts, get, h, icon, link, list, mayPrefix,
+  measure, milliseconds, number, repeat, segments, showName, size, t, toText,
+} from "./shared.js";
 
 const HOUR_MS = 3_600_000;
 const SAMPLES_MIN = 6;

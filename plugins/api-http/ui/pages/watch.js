@@ -1,18 +1,11 @@
 // Shows the changes below a prefix as they happen.
 
-import { parseName, showName } from "../bytes.js";
-import { h } from "../dom.js";
-import { author, clock, dateTime, number } from "../format.js";
-import { icon } from "../icons.js";
-import { go, link } from "../routes.js";
-import { t } from "../settings.js";
-import { oldestRevision, watch } from "../store.js";
-import { preview } from "../value.js";
-import {
-  button, checkbox, empty, errorNotice, form, iconButton, input, liveBadge, notice, pageHead,
-  readableRanges, table,
-} from "../widgets.js";
 import { changeBadge } from "./history.js";
+import {
+  author, button, checkbox, clock, dateTime, empty, errorNotice, form, go, h, icon, iconButton,
+  input, link, liveBadge, notice, number, oldestRevision, pageHead, parseName, preview,
+  readableRanges, showName, t, table, watch,
+} from "./shared.js";
 
 const ROWS_MAX = 200;
 

@@ -1,0 +1,369 @@
+// mirror run, status, verify, switch, promote.
+#include "commands_mirror.hpp"
+
+#include <kvstore/sdk/text/ascii.hpp>
+#include <kvstore/sdk/text/host_port.hpp>
+
+#include <fmt/format.h>
+
+#include "backup/agent/monitor.hpp"
+#include "command.hpp"
+#include "credentials.hpp"
+#include "event_loop.hpp"
+#include "exit_code.hpp"
+#include "json_out.hpp"
+#include "mirror/runner.hpp"
+#include "mirror/switchover.hpp"
+#include "mirror/verify.hpp"
+#include "progress.hpp"
+
+namespace kvstore::cli {
+namespace {
+
+// The global options are the defaults of each side.
+client::Result<mirror::SideOptions> side_options(Options options, const MirrorSideOptions& side,
+                                                 Io& io) {
+  if (!side.servers.empty()) {
+    options.servers = side.servers;
+    options.cluster.clear();
+  }
+  if (!side.keyspace.empty() || side.is_etcd) options.keyspace = side.keyspace;
+  const SecurityOptions& own = side.security;
+  const client::TlsOptions tls = !own.tls_dir.empty()
+                                     ? client::TlsOptions::of_directory(own.tls_dir)
+                                 : own.tls.empty() ? options.security.tls
+                                                   : own.tls;
+  if (!own.user.empty() || !own.token_file.empty()) {
+    options.security = own;
+    if (const auto error = load_credentials(&options, io)) return *error;
+  }
+  options.security.tls = tls;
+  options.read_from = client::ReadFrom::kAny;  // the nearest server may be the one that has stalled
+  return mirror::SideOptions{options.client_options(), side.is_etcd};
+}
+
+client::Result<mirror::Side> open_side(const Options& options, const MirrorSideOptions& side,
+                                       Io& io) {
+  client::Result<mirror::SideOptions> resolved = side_options(options, side, io);
+  return resolved ? mirror::Side::open(std::move(*resolved)) : resolved.error();
+}
+
+std::string seconds_text(uint64_t ms) {
+  const uint64_t seconds = ms / 1000;
+  if (seconds >= 3600) return fmt::format("{}h {}m", seconds / 3600, seconds / 60 % 60);
+  return seconds >= 60 ? fmt::format("{}m {}s", seconds / 60, seconds % 60)
+                       : fmt::format("{}.{}s", seconds, ms / 100 % 10);
+}
+
+uint64_t lag_revisions(const kv::MirrorStatus& status) {
+  return status.report.source_revision -
+         std::min(status.report.source_revision, status.position.revision);
+}
+
+bool has_running_mirror(const kv::MirrorStatus& status) {
+  return !status.report.mirror.empty() && status.report_age_ms < kv::kMirrorSilenceMs;
+}
+
+// Prints the status with --format json, and otherwise `text`.
+int print_outcome(const Options& options, const kv::MirrorStatus& status, const std::string& text,
+                  Io& io) {
+  if (options.format == Format::kJson) {
+    Json document = kv::fields_to_json<Json>(status);
+    document["lag_revisions"] = lag_revisions(status);
+    print_json(document, io.out);
+  } else {
+    io.out << text;
+  }
+  return kExitDone;
+}
+
+std::string status_text(const kv::MirrorStatus& status, bool colours) {
+  // In the order of kv::MirrorRole.
+  constexpr const char* kRoles[] = {"primary", "copying (waits for its first base)", "standby",
+                                    "demoted (run 'mirror switch' again to finish)",
+                                    "fenced (run 'mirror rejoin' to make it a standby)"};
+  std::string out;
+  const auto add = [&](const char* name, const std::string& text, Colour colour = Colour::kNone) {
+    out += fmt::format("{:<10}{}\n", name, paint({escape(text), colour}, colours));
+  };
+  add("Role:", kRoles[static_cast<size_t>(status.role)], Colour::kStrong);
+  add("Cluster:", fmt::format("{}, epoch {}", status.cluster_id, status.epoch));
+  add("Revision:", std::to_string(status.head.revision));
+  if (status.is_primary()) return out;
+  add(status.follows() ? "Source:" : "Primary:",
+      status.peer.address + ", cluster " + status.peer.id);
+  if (!status.follows()) return out;
+  for (const std::string& prefix : status.peer.prefixes) add("Prefix:", prefix);
+  if (status.peer.own_rules) add("Users:", "not copied");
+  if (status.role == kv::MirrorRole::kStandby) {
+    const bool sees_source = has_running_mirror(status) && status.report.error.empty();
+    add("Lag:",
+        seconds_text(status.current_lag_ms) + ", " +
+            (sees_source ? count_text(lag_revisions(status), "revision") : "revisions unknown"));
+  }
+  if (has_running_mirror(status)) {
+    add("Mirror:", status.report.mirror, Colour::kGood);
+    if (status.report.copied_bytes != 0)
+      add("Base:", format_bytes(status.report.copied_bytes) + " copied");
+  } else {
+    add("Mirror:", "none has reported for " + seconds_text(status.report_age_ms), Colour::kBad);
+  }
+  if (!status.report.error.empty()) add("Error:", status.report.error, Colour::kBad);
+  return out;
+}
+
+int run_mirror_run(const Options& options, client::Client&, Io& io) {
+  const MirrorOptions& given = options.mirror;
+  const auto from = side_options(options, given.from, io),
+             to = from ? side_options(options, given.to, io) : from;
+  if (!to) return fail(options, io, to.error());
+  const auto log = [&io](const std::string& line) {
+    io.err << backup::time_text(backup::unix_time_ms()) + " " + escape(line) + "\n" << std::flush;
+  };
+  EventLoop signals;
+  const auto must_stop = [&signals] {
+    const std::optional<siginfo_t> signal = signals.wait({});
+    return signal && signal->si_signo != SIGCHLD;
+  };
+  const mirror::Failure failed = mirror::run_mirror(
+      {*from, *to, given.prefixes, options.force, given.metrics_address}, log, must_stop);
+  return failed ? fail(options, io, *failed) : kExitDone;
+}
+
+int run_mirror_status(const Options& options, client::Client&, Io& io) {
+  const client::Result<mirror::Side> side = open_side(options, options.mirror.to, io);
+  if (!side) return fail(options, io, side.error());
+  return print_outcome(options, side->status(), status_text(side->status(), io.colours), io);
+}
+
+int run_mirror_verify(const Options& options, client::Client&, Io& io) {
+  client::Result<MirrorSides> sides = open_mirror_sides(options, io);
+  if (!sides) return fail(options, io, sides.error());
+  auto& [from, to] = *sides;
+  if (!to.has_peer(from) && !from.has_peer(to) &&
+      to.status().head.revision != from.status().head.revision)
+    return fail(options, io, mirror::refusal("neither cluster is a copy of the other"));
+  if (to.status().role == kv::MirrorRole::kCopying ||
+      from.status().role == kv::MirrorRole::kCopying)
+    return fail(options, io,
+                mirror::refusal(
+                    "the first copy is not complete: try again when 'mirror run' has finished it"));
+  if (const mirror::Failure failed = check_no_failover(from, to)) return fail(options, io, *failed);
+  if (from.options().is_etcd && to.has_left(from, kv::Promotion::kSwitch) &&
+      from.status().head.revision > to.status().position.revision) {
+    return fail(options, io,
+                {client::ErrorKind::kConditionFailed, "differs",
+                 fmt::format("etcd has changed since the switch at revision {}: a client has "
+                             "written to it, or its leases have expired",
+                             to.status().position.revision)});
+  }
+  const client::Result<mirror::Comparison> equal = mirror::compare_sides(from, to);
+  if (!equal) return fail(options, io, equal.error());
+  if (const uint64_t later = from.status().head.revision - equal->revision; later != 0)
+    io.err << "The target is " << count_text(later, "revision") << " behind the source.\n";
+  if (options.format == Format::kJson) {
+    print_json({{"revision", equal->revision}, {"keys", equal->keys}}, io.out);
+  } else {
+    io.out << fmt::format("Both sides are equal at revision {}: {}.\n", equal->revision,
+                          count_text(equal->keys, "key"));
+  }
+  return kExitDone;
+}
+
+int print_new_primary(const Options& options, const mirror::Side& side, Io& io) {
+  return print_outcome(options, side.status(),
+                       fmt::format("{} is the primary, from revision {} on.\n",
+                                   escape(side.address()), side.status().handover.revision),
+                       io);
+}
+
+int run_mirror_switch(const Options& options, client::Client&, Io& io) {
+  client::Result<MirrorSides> sides = open_mirror_sides(options, io);
+  if (!sides) {
+    const int code = fail(options, io, sides.error());
+    if (sides.error().kind == client::ErrorKind::kUnreachable)
+      io.err << "A switch needs both clusters. If one is lost, see 'mirror promote'.\n";
+    return code;
+  }
+  if (sides->to.follows(sides->from) && !has_running_mirror(sides->to.status()) &&
+      !options.mirror.from.is_etcd)
+    io.err << "No mirror is running. Start one to keep the new standby up to date.\n";
+  const auto log = [&io](const std::string& line) { io.err << escape(line) << '\n'; };
+  const mirror::Failure failed =
+      mirror::switch_over(sides->from, sides->to, options.mirror.wait, log);
+  return failed ? fail(options, io, *failed) : print_new_primary(options, sides->to, io);
+}
+
+bool confirm_promotion(const Options& options, const kv::MirrorStatus& status, Io& io) {
+  io.err << status_text(status, false) << '\n';
+  if (options.mirror.detaches) {
+    io.err << "This cluster will accept writes, and so will the other one.\n";
+  } else if (status.follows()) {
+    io.err << "Writes of the last " << seconds_text(status.report.lag_ms + status.report_age_ms)
+           << " may be missing, and clients must read again.\n";
+    if (!has_running_mirror(status) || !status.peer.prefixes.empty()) {
+      io.err
+          << "No mirror will stop the source from accepting writes. Keep clients away from it.\n";
+    } else if (status.report.error.empty()) {
+      io.err << "The source may still be working. 'mirror switch' would lose nothing.\n";
+    }
+  } else {
+    io.err << "Any writes that its successor has accepted will be missing.\n";
+  }
+  if (options.mirror.is_confirmed) return true;
+  io.err << "Promote it? [y/N] " << std::flush;
+  std::string answer;
+  std::getline(io.in, answer);
+  const std::string_view word = sdk::trim(answer);
+  return word == "y" || word == "Y" || word == "yes";
+}
+
+int run_mirror_promote(const Options& options, client::Client&, Io& io) {
+  client::Result<mirror::Side> side = open_side(options, options.mirror.to, io);
+  if (!side) return fail(options, io, side.error());
+  const kv::MirrorStatus& status = side->status();
+  if (status.is_primary())
+    return print_outcome(options, status, escape(side->address()) + " is already a primary.\n", io);
+  if (status.role == kv::MirrorRole::kCopying && !options.mirror.detaches) {
+    return fail_locally(
+        options, io,
+        "the first copy is not complete: --detach makes this cluster a primary with its old data");
+  }
+  if (!confirm_promotion(options, status, io))
+    return fail_locally(options, io, "nothing was changed: answer y, or pass --yes");
+  const auto promotion =
+      options.mirror.detaches ? kv::Promotion::kDetach : kv::Promotion::kFailover;
+  const mirror::Failure failed = side->cluster().take(kv::PromoteStep{status.version, promotion});
+  const mirror::Failure unread = side->refresh();
+  if (status.is_primary()) return print_new_primary(options, *side, io);
+  return fail(options, io,
+              failed.value_or(unread.value_or(mirror::refusal("it was demoted again"))));
+}
+
+// Adds --NAME and its options, which override the global ones.
+CLI::Option* add_side(CLI::App& command, const std::string& name, MirrorSideOptions& side,
+                      const std::string& help) {
+  const auto set_servers = [&side, name](const std::string& text) {
+    side.servers = sdk::split_addresses(text);
+    require(!side.servers.empty(), name + " is empty");
+  };
+  CLI::Option* servers =
+      command.add_option_function<std::string>(name, set_servers, help)->type_name("URL[,URL]");
+  const auto add = [&](const char* suffix, std::string& target, const char* type,
+                       const char* what) {
+    return command.add_option(name + suffix, target, what)
+        ->check([](const std::string& text) { return text.empty() ? "the value is empty" : ""; })
+        ->type_name(type)
+        ->group("Access to " + name + " (default: the global options)");
+  };
+  SecurityOptions& own = side.security;
+  add("-keyspace", side.keyspace, "NAME", "The keyspace")->check(check_keyspace_name);
+  CLI::Option* tls =
+      add("-tls", own.tls_dir, "PATH", "Directory with ca.crt, client.crt and client.key");
+  add("-cacert", own.tls.ca_file, "PATH", "The CA certificate, instead of a directory")
+      ->excludes(tls);
+  CLI::Option* cert =
+      add("-cert", own.tls.cert_file, "PATH", "The client certificate")->excludes(tls);
+  cert->needs(add("-key", own.tls.key_file, "PATH", "Its private key")->needs(cert));
+  CLI::Option* user = add("-user", own.user, "NAME", "Log in as this user")->check(check_auth_name);
+  add("-password-file", own.password_file, "PATH", "File with the password")->needs(user);
+  add("-token-file", own.token_file, "PATH", "File with a service key")->excludes(user);
+  return servers;
+}
+
+CLI::App& add_mirror_command(CLI::App& group, Options& options, const char* name, Handler handler,
+                             const char* description, const char* example) {
+  CLI::App& command = add_command(group, options, name, handler, description);
+  command.footer(fmt::format("Example: {} mirror {} {}", kProgram, name, example));
+  return *command.callback([&] {
+    require(options.protocol == Protocol::kHttp, "mirrors need --protocol http");
+    if (command.get_option_no_throw("--from") == nullptr) return;
+    require(!options.mirror.from.servers.empty(), "--from or --from-etcd is required");
+    // A request can have megabytes, and crosses a slow link.
+    if (group.get_parent()->count("--timeout") == 0) options.timeout = 15s;
+  });
+}
+
+void add_source_and_standby(CLI::App& command, MirrorOptions& given) {
+  CLI::Option* from = add_side(command, "--from", given.from, "Servers of the source");
+  const auto set_etcd = [&given](const std::string& text) {
+    given.from.servers = sdk::split_addresses(text);
+    given.from.is_etcd = true;
+  };
+  command
+      .add_option_function<std::string>("--from-etcd", set_etcd, "Endpoints of etcd, as the source")
+      ->type_name("URL[,URL]")
+      ->excludes(from)
+      ->excludes("--from-keyspace");
+  add_side(command, "--to", given.to, "Servers of the standby")->required();
+}
+
+}  // namespace
+
+client::Result<MirrorSides> open_mirror_sides(const Options& options, Io& io) {
+  client::Result<mirror::Side> from = open_side(options, options.mirror.from, io);
+  if (!from) return from.error();
+  client::Result<mirror::Side> to = open_side(options, options.mirror.to, io);
+  if (!to) return to.error();
+  if (const mirror::Failure failed = refresh_both(*to, *from)) return *failed;
+  return MirrorSides{std::move(*from), std::move(*to)};
+}
+
+void add_mirror_commands(CLI::App& app, Options& options) {
+  constexpr const char* kPair = "--from east:8081 --to west:8081";
+  MirrorOptions& given = options.mirror;
+  CLI::App& group = add_group(app, "mirror", "Keep a standby of another cluster or of etcd");
+
+  CLI::App& run = add_mirror_command(group, options, "run", run_mirror_run,
+                                     "Copy a source to its standby until stopped", kPair);
+  add_source_and_standby(run, given);
+  run.add_option("--prefix", given.prefixes, "Copy only these keys, and no users; may be repeated")
+      ->allow_extra_args(false)
+      ->check([](const std::string& text) { return text.empty() ? "the prefix is empty" : ""; })
+      ->type_name("PREFIX");
+  run.add_flag("--force", options.force,
+               "Delete the target's data if it is not a copy of the source");
+  run.add_option("--metrics", given.metrics_address, "Serve /metrics for Prometheus here")
+      ->type_name("HOST:PORT");
+
+  CLI::App& status =
+      add_mirror_command(group, options, "status", run_mirror_status,
+                         "Show the role of a cluster, and its lag", "--to west:8081");
+  add_side(status, "--to", given.to, "Servers of the cluster (default: --server)");
+
+  add_source_and_standby(
+      add_mirror_command(group, options, "verify", run_mirror_verify,
+                         "Compare the keys of both sides at one revision", kPair),
+      given);
+
+  CLI::App& planned = add_mirror_command(group, options, "switch", run_mirror_switch,
+                                         "Make the standby the primary, and lose nothing", kPair);
+  add_source_and_standby(planned, given);
+  add_duration(planned, "--wait", given.wait, 1ms, 24h,
+               "How long to wait for etcd's writers to stop")
+      ->default_str("1m")
+      ->needs("--from-etcd");
+
+  CLI::App& promote =
+      add_mirror_command(group, options, "promote", run_mirror_promote,
+                         "Make a standby the primary after its source was lost", "--to west:8081");
+  add_side(promote, "--to", given.to, "Servers of the standby")->required();
+  promote.add_flag("--detach", given.detaches,
+                   "Make it an independent cluster instead: it keeps its revisions, and the source "
+                   "stays a primary");
+  promote.add_flag("--yes", given.is_confirmed, "Do not ask");
+
+  CLI::App& rejoin =
+      add_mirror_command(group, options, "rejoin", run_mirror_rejoin,
+                         "Save the lost writes of an old primary, and make it a standby",
+                         "--from west:8081 --to east:8081 --output lost.ndjson");
+  add_side(rejoin, "--from", given.from, "Servers of the promoted cluster")->required();
+  add_side(rejoin, "--to", given.to, "Servers of the old primary")->required();
+  rejoin
+      .add_option("--output", options.output,
+                  "New file for the lost writes, in the format of import")
+      ->required()
+      ->type_name("FILE");
+}
+
+}  // namespace kvstore::cli

@@ -1,0 +1,18 @@
+// Shared by the commands of `mirror`.
+#pragma once
+
+#include "mirror/side.hpp"
+#include "run.hpp"
+
+namespace kvstore::cli {
+
+struct MirrorSides {
+  mirror::Side from, to;
+};
+
+// Connects to --from and --to.
+client::Result<MirrorSides> open_mirror_sides(const Options& options, Io& io);
+
+int run_mirror_rejoin(const Options& options, client::Client& client, Io& io);
+
+}  // namespace kvstore::cli

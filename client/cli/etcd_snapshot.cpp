@@ -1,0 +1,118 @@
+#include "etcd_snapshot.hpp"
+
+#include <fmt/format.h>
+
+#include "command.hpp"
+#include "display.hpp"
+#include "etcd/state.hpp"
+#include "exit_code.hpp"
+#include "json_out.hpp"
+#include "progress.hpp"
+#include "restore_directory.hpp"
+#include "wire/snapshot_file.hpp"
+
+namespace kvstore::cli {
+namespace {
+
+// Also prints the warnings about the file.
+Result<etcd::State> load_etcd_file(const Options& options, const std::string& source, Io& io) {
+  // A key authenticates a backup, so a file that has replaced it must not be accepted.
+  if (!options.key_file.empty() && !options.from_etcd) {
+    return invalid(
+        "this file of etcd is not encrypted, so --key-file cannot authenticate it: "
+        "pass --from-etcd to accept it");
+  }
+  Result<etcd::File> file = etcd::File::open(source);
+  if (!file) return file.status();
+  Progress progress(io, options.title());
+  progress.set_total(0, "steps");
+  Result<etcd::State> state = etcd::State::load(std::move(*file), [&](uint64_t steps) {
+    progress.update(steps);
+    return Status();
+  });
+  progress.finish();
+  if (state && !state->file().is_snapshot()) {
+    io.err << "kvstore-client: warning: a member's database has no checksum, and lacks the newest "
+              "writes if the member was killed or was behind; prefer 'etcdctl snapshot save'\n";
+  }
+  if (state && state->summary().longest_key_bytes > etcd::kDefaultKeyBytesMax) {
+    io.err << "kvstore-client: warning: the longest key has " << state->summary().longest_key_bytes
+           << " bytes; raise limits.key_bytes_max on the servers\n";
+  }
+  return state;
+}
+
+Json etcd_document(const etcd::State& state) {
+  const etcd::Summary& summary = state.summary();
+  return {{"source", state.file().is_snapshot() ? "etcd_snapshot" : "etcd_database"},
+          {"revision", summary.revision},
+          {"compacted_revision", summary.compacted_revision},
+          {"keys", summary.keys},
+          {"changes", summary.changes},
+          {"leases", summary.leases},
+          {"users", summary.users},
+          {"roles", summary.roles},
+          {"auth", summary.is_auth_on ? "on" : "off"},
+          {"bytes", state.file().bytes()}};
+}
+
+}  // namespace
+
+int show_etcd_file(const Options& options, const std::string& source, Io& io) {
+  const Result<etcd::State> state = load_etcd_file(options, source, io);
+  if (!state) return fail_locally(options, io, source + ": " + state.status().message());
+  if (options.format == Format::kJson) {
+    print_json(etcd_document(*state), io.out);
+    return kExitDone;
+  }
+  const etcd::Summary& summary = state->summary();
+  const auto line = [&](const char* title, const std::string& text) {
+    io.out << paint({title, Colour::kStrong}, io.colours) << text << '\n';
+  };
+  line("source    ", state->file().is_snapshot() ? "etcd snapshot" : "etcd database");
+  line("revision  ",
+       fmt::format("{}, readable from {} on", summary.revision, summary.compacted_revision));
+  line("keys      ", std::to_string(summary.keys));
+  line("changes   ", std::to_string(summary.changes));
+  line("leases    ", std::to_string(summary.leases));
+  line("auth      ", fmt::format("{}, {} users, {} roles", summary.is_auth_on ? "on" : "off",
+                                 summary.users, summary.roles));
+  line("size      ", format_bytes(state->file().bytes()));
+  return kExitDone;
+}
+
+int restore_etcd_file(const Options& options, const std::string& source, const seal::KeyPtr& key,
+                      Io& io) {
+  Result<etcd::State> state = load_etcd_file(options, source, io);
+  if (!state) return fail_locally(options, io, source + ": " + state.status().message());
+  const etcd::Summary& summary = state->summary();
+  const std::filesystem::path dir = options.data_dir;
+  const Result<uint64_t> revision =
+      options.revision_gap ? new_revision(options, summary.revision) : summary.revision;
+  const Status placed =
+      revision ? place_etcd_state(&*state, key, dir, *revision, io) : revision.status();
+  if (!placed.ok()) return fail_locally(options, io, placed.message());
+  const std::string path = dir / wire::kRestoreFileName;
+  if (options.format == Format::kJson) {
+    Json document = etcd_document(*state);
+    document["path"] = path;
+    document["new_revision"] = *revision;
+    print_json(document, io.out);
+    return kExitDone;
+  }
+  io.out << fmt::format("OK revision {}, {} keys, {} leases, {} users from etcd in {}\n",
+                        summary.revision, summary.keys, summary.leases, summary.users, escape(path))
+         << next_step(options, *revision,
+                      "Start kvstore-server with --bootstrap on this data directory to create the "
+                      "new cluster.");
+  if (*revision == summary.revision) {
+    io.out << "If clients have seen a later revision of etcd, first restore again with --force "
+              "--revision-gap "
+           << wire::kRevisionGap << ".\n";
+  }
+  if (summary.is_auth_on) io.out << "Auth is on, with the users and passwords of etcd.\n";
+  if (key) io.out << "The copy is encrypted: set encryption.restore_key to its key.\n";
+  return kExitDone;
+}
+
+}  // namespace kvstore::cli

@@ -1,0 +1,94 @@
+#include "etcd/file.hpp"
+
+#include <cerrno>
+#include <filesystem>
+#include <memory>
+
+#include <fcntl.h>
+#include <openssl/evp.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+
+namespace kvstore::etcd {
+namespace {
+
+// A snapshot is a database followed by its SHA-256.  Only its size reveals that.
+constexpr uint64_t kSectorBytes = 512, kDigestBytes = 32;
+constexpr size_t kVersionBytesShown = 32;
+
+Status check_digest(int fd, uint64_t data_bytes) {
+  const std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)> hash(EVP_MD_CTX_new(),
+                                                                     EVP_MD_CTX_free);
+  KVS_ASSERT(hash && EVP_DigestInit(hash.get(), EVP_sha256()) == 1);
+  std::string stored;
+  Status read = backup::read_all(fd, "cannot read the file", [&](Bytes piece) {
+    const Bytes data = piece.substr(0, data_bytes);
+    data_bytes -= data.size();
+    KVS_ASSERT(EVP_DigestUpdate(hash.get(), data.data(), data.size()) == 1);
+    stored += piece.substr(data.size(), kDigestBytes - stored.size());
+    return Status();
+  });
+  if (!read.ok()) return read;
+  unsigned char digest[kDigestBytes];
+  KVS_ASSERT(EVP_DigestFinal(hash.get(), digest, nullptr) == 1);
+  if (stored == as_bytes(digest, sizeof digest)) return Status();
+  return corrupt("the snapshot is damaged: wrong SHA-256");
+}
+
+Status check_schema(const Bolt& bolt) {
+  const Result<std::string> version = bolt.get("meta", "storageVersion");
+  if (!version) return version.status();
+  bool is_known = version->empty();  // etcd writes it from 3.6 on
+  for (const Bytes known : {"3.5.", "3.6.", "3.7."}) is_known |= version->starts_with(known);
+  if (!is_known) {
+    return {Code::kUnsupported,
+            "storage version '" + version->substr(0, kVersionBytesShown) +
+                "' is unknown: this program reads the files of etcd 3.4 to 3.7"};
+  }
+  // Otherwise a damaged name could turn auth off.
+  for (const std::string name : {"key", "meta", "lease", "auth", "authRoles", "authUsers"}) {
+    if (!bolt.has_bucket(name))
+      return corrupt("the bucket '" + name + "' is missing: the file is damaged or not from etcd");
+  }
+  return Status();
+}
+
+}  // namespace
+
+std::optional<std::string> find_file(const std::string& path) {
+  std::error_code ignored;
+  std::string database = std::filesystem::path(path) / "member/snap/db";
+  if (std::filesystem::is_regular_file(database, ignored)) return database;
+  // Opening and closing a pipe would end its writer.
+  if (!std::filesystem::is_regular_file(path, ignored)) return std::nullopt;
+  const backup::Descriptor fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  return Bolt::has_magic(fd.get()) ? std::optional(path) : std::nullopt;
+}
+
+Result<File> File::open(const std::string& path) {
+  const backup::Descriptor fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  if (fd.get() < 0) return backup::file_error("cannot open the file");
+  return open(fd.get());
+}
+
+Result<File> File::open(int fd) {
+  // Other errors mean that the file system has no locks, so etcd cannot run on it.
+  if (::flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+    return Status(Code::kBusy,
+                  "etcd is using this file: stop etcd, or use a file from 'etcdctl snapshot save'");
+  }
+  backup::Descriptor own(::fcntl(fd, F_DUPFD_CLOEXEC, 0));
+  struct stat info {};
+  if (own.get() < 0 || ::fstat(fd, &info) != 0) return backup::file_error("cannot open the file");
+  const auto bytes = static_cast<uint64_t>(info.st_size);
+  const bool is_snapshot = bytes % kSectorBytes == kDigestBytes;
+  const uint64_t data_bytes = bytes - (is_snapshot ? kDigestBytes : 0);
+  Result<Bolt> bolt = Bolt::open(own.get(), data_bytes);
+  Status status = bolt.status();
+  if (status.ok() && is_snapshot) status = check_digest(fd, data_bytes);
+  if (status.ok()) status = check_schema(*bolt);
+  if (!status.ok()) return status;
+  return File(std::move(own), std::move(*bolt), bytes, is_snapshot);
+}
+
+}  // namespace kvstore::etcd

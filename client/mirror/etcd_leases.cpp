@@ -1,0 +1,61 @@
+#include "mirror/etcd_leases.hpp"
+
+#include <etcd/lease.pb.h>
+
+#include "mirror/etcd_feed.hpp"
+
+namespace kvstore::mirror {
+namespace {
+
+// etcd's shortest TTL is two seconds by default.
+constexpr std::chrono::milliseconds kRenewalPause{500};
+constexpr std::chrono::seconds kRenewalTimeout{5};
+constexpr size_t kRenewalsInFlight = 1000;
+
+}  // namespace
+
+client::Result<std::vector<uint64_t>> list_etcd_leases(etcd::Client& client) {
+  // The list is that of one member, which a linearizable read brings up to date.
+  if (Failure failed = failure_of(read_etcd_header(client))) return *failed;
+  const auto listed = client.call<etcdserverpb::LeaseLeasesResponse>(
+      "/etcdserverpb.Lease/LeaseLeases", etcdserverpb::LeaseLeasesRequest());
+  if (!listed) return listed.error();
+  std::vector<uint64_t> ids;
+  for (const auto& lease : listed->leases()) ids.push_back(static_cast<uint64_t>(lease.id()));
+  return ids;
+}
+
+client::Result<std::map<uint64_t, uint64_t>> renew_etcd_leases(etcd::Client& client) {
+  const auto ids = list_etcd_leases(client);
+  if (!ids) return ids.error();
+  if (Failure failed = client.open_stream("/etcdserverpb.Lease/LeaseKeepAlive")) return *failed;
+  std::map<uint64_t, uint64_t> ttls;
+  for (size_t sent = 0, done = 0; done < ids->size(); done++) {
+    for (; sent < std::min(ids->size(), done + kRenewalsInFlight); sent++) {
+      etcdserverpb::LeaseKeepAliveRequest request;
+      request.set_id(static_cast<int64_t>((*ids)[sent]));
+      if (Failure failed = client.send(request)) return *failed;
+    }
+    etcdserverpb::LeaseKeepAliveResponse lease;
+    const auto received = client.receive(&lease, kRenewalTimeout);
+    if (!received) return received.error();
+    if (*received != etcd::Client::Received::kMessage)
+      return Error{client::ErrorKind::kUnreachable, "timeout", "etcd does not renew its leases"};
+    if (lease.ttl() > 0)
+      ttls[static_cast<uint64_t>(lease.id())] = static_cast<uint64_t>(lease.ttl()) * 1000;
+  }
+  return ttls;
+}
+
+EtcdLeaseKeeper::EtcdLeaseKeeper(etcd::Client client, client::CancelToken cancel)
+    : client_(std::move(client)),
+      cancel_(std::move(cancel)),
+      thread_([this](const std::stop_token& stop) { run(stop); }) {}
+
+void EtcdLeaseKeeper::run(const std::stop_token& stop) {
+  std::unique_lock lock(mutex_);
+  while (!stopped_.wait_for(lock, stop, kRenewalPause, [&] { return stop.stop_requested(); }))
+    std::ignore = renew_etcd_leases(client_);  // the next round tries again
+}
+
+}  // namespace kvstore::mirror

@@ -1,0 +1,14 @@
+// The planned switch from etcd, which cannot be made to refuse writes.
+#pragma once
+
+#include <chrono>
+
+#include "mirror/monitor.hpp"
+#include "mirror/side.hpp"
+
+namespace kvstore::mirror {
+
+// Waits up to `patience` for etcd's writers to stop, compares both sides, and promotes `to`.
+Failure switch_etcd(Side& from, Side& to, std::chrono::milliseconds patience, const Log& log);
+
+}  // namespace kvstore::mirror

@@ -1,0 +1,22 @@
+// Moves the feed of a source to its standby.
+#pragma once
+
+#include "mirror/monitor.hpp"
+#include "mirror/side.hpp"
+
+namespace kvstore::mirror {
+
+// Returns true if only a new base can bring the standby further.
+inline bool needs_base(const Error& error) {
+  return error.code == "compacted" || error.code == "txn_too_large";
+}
+
+// Returns when the standby has reached the source's head of this moment.  A running mirror may do a
+// part of the work.
+Failure catch_up(Source& source, Side& standby);
+
+// Follows the source until an error.  One thread reads pages while another applies them.  Cancels
+// `cancel`, which must be the token of both sides.
+Error pump(Side& source, Side& standby, const client::CancelToken& cancel, Monitor* monitor);
+
+}  // namespace kvstore::mirror

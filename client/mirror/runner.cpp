@@ -1,0 +1,303 @@
+#include "mirror/runner.hpp"
+
+#include <algorithm>
+#include <condition_variable>
+#include <future>
+
+#include <fmt/format.h>
+
+#include "backup/agent/metrics_server.hpp"
+#include "mirror/base_copy.hpp"
+#include "mirror/pairing.hpp"
+#include "mirror/pump.hpp"
+#include "mirror/verify.hpp"
+
+namespace kvstore::mirror {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr auto kReportInterval = 1s;
+constexpr auto kReportTimeout = 3s;
+constexpr auto kRetryPause = 1s;
+// A base that the standby has no room for must not be downloaded again and again.
+constexpr auto kNoSpacePause = 30s;
+
+// Returns an error after which the mirror looks at both clusters again.
+Error waiting(std::string why) {
+  return {client::ErrorKind::kNoLeader, "waiting", std::move(why)};
+}
+
+Error look_again() {
+  return refusal("the roles have changed", "mirror_changed");
+}
+
+bool is_permanent(const Error& error) {
+  using enum client::ErrorKind;
+  if (error.kind == kRefused)
+    return error.http_status < 500 && error.http_status != 408 && !needs_base(error) &&
+           error.code != "mirror_changed" && error.code != "no_space";
+  return error.kind == kInvalidArgument || error.kind == kPermissionDenied ||
+         (error.kind == kUnauthenticated && error.code != "too_many_logins");
+}
+
+// Sorts the prefixes, and drops those that another one includes.
+kv::Strings disjoint(kv::Strings prefixes) {
+  std::ranges::sort(prefixes);
+  kv::Strings kept;
+  for (std::string& prefix : prefixes) {
+    if (kept.empty() || !prefix.starts_with(kept.back())) kept.push_back(std::move(prefix));
+  }
+  return kept;
+}
+
+// work() makes attempts.  Each begins with new connections and with the roles that the clusters
+// have stored, so it does not matter how the previous one ended.  Another thread calls report().
+class Runner {
+ public:
+  Runner(RunOptions options, Monitor* monitor) : options_(std::move(options)), monitor_(*monitor) {
+    options_.prefixes = disjoint(options_.prefixes);
+  }
+
+  Failure work() {
+    for (std::chrono::seconds pause{0}; begin_attempt(pause);) {
+      Error error = attempt();
+      pause = {};
+      if (error.code == "mirror_changed" || is_interrupted_) continue;
+      monitor_.set_error(error.message);
+      if (is_permanent(error)) return error;
+      monitor_.set_activity(error.message);
+      lacks_space_ = error.code == "no_space";
+      pause = lacks_space_ ? kNoSpacePause : kRetryPause;
+      for (auto* servers : {&options_.from.client.servers, &options_.to.client.servers})
+        std::ranges::rotate(*servers, servers->begin() + 1);
+    }
+    return std::nullopt;
+  }
+
+  void stop() {
+    const std::lock_guard lock(mutex_);
+    is_stopped_ = is_interrupted_ = true;
+    cancel_.cancel();
+    stopped_.notify_all();
+  }
+
+  // Also ends the attempt if the standby has another role or mirror, which an idle one cannot see.
+  void report(bool stops) {
+    std::unique_lock lock(mutex_);
+    const std::shared_ptr<Claim> claim = claim_;
+    lock.unlock();
+    if (claim == nullptr) return;
+    const Failure failed =
+        claim->standby.take(kv::ReportStep{claim->version, monitor_.report(), stops});
+    lock.lock();
+    if (!failed || !failed->code.starts_with("mirror_") || claim != claim_) return;
+    claim_.reset();
+    is_interrupted_ = true;
+    cancel_.cancel();
+  }
+
+ private:
+  struct Claim {
+    Cluster standby;
+    uint64_t version;
+  };
+
+  bool begin_attempt(std::chrono::seconds pause) {
+    std::unique_lock lock(mutex_);
+    if (stopped_.wait_for(lock, pause, [this] { return is_stopped_; })) return false;
+    cancel_ = client::CancelToken();
+    is_interrupted_ = false;
+    return true;
+  }
+
+  Error attempt() {
+    client::Result<Side> to = Side::open(options_.to, cancel_);
+    if (!to) return to.error();
+    client::Result<Side> from = Side::open(options_.from, cancel_);
+    if (!from) return from.error();
+    if (Failure failed = refresh_both(*to, *from)) return *failed;
+    const client::Result<Pairing> pairing = pair_sides(*from, *to, options_);
+    Error error = pairing ? act(*pairing) : pairing.error();
+    if (error.code == "mirror_diverged") {
+      error.message +=
+          ". " + (pairing ? ways_out(pairing->source, pairing->target) : ways_out(*from, *to));
+    }
+    // A base or the feed may have turned auth on, or ended the session.  A new login will tell.
+    if (error.kind != client::ErrorKind::kUnauthenticated) return error;
+    return waiting("logging in again: " + error.message);
+  }
+
+  Error act(const Pairing& pairing) {
+    using enum Pairing::Action;
+    const auto& [action, source, target] = pairing;
+    if (action == kFence) return fence(target, source);
+    if (action == kReverse) return follow_successor(target, source).value_or(look_again());
+    if (source.status().role == kv::MirrorRole::kCopying)
+      return waiting("the source is still waiting for its own first copy");
+    if (action == kStart) return start(source, target);
+    if (Failure failed = claim(target)) return *failed;
+    const kv::MirrorStatus& status = target.status();
+    if (options_.force && status.role == kv::MirrorRole::kStandby) {
+      // The feed does not detect every difference.
+      Failure failed = recheck_divergence(source, target);
+      if (!failed) failed = failure_of(compare_sides(source, target));
+      if (!failed || needs_base(*failed)) failed = catch_up(source.source(), target);
+      if (failed && (failed->code == "mirror_diverged" || failed->code == "differs")) {
+        monitor_.has_diverged = true;
+        return start(source, target);
+      }
+      if (failed && !needs_base(*failed)) return *failed;
+    }
+    if (std::exchange(options_.force, false)) return look_again();
+    const kv::MirrorPeer peer = source.as_peer(status.peer.prefixes, status.peer.own_rules);
+    if (peer != status.peer || source.status().epoch != status.epoch)
+      return target.cluster()
+          .take(kv::FollowStep{status.version, peer, source.status().epoch})
+          .value_or(look_again());
+    return copy(source, target);
+  }
+
+  Error start(Side& source, Side& target) {
+    const client::Result<kv::FollowStep> step = first_step(source, target, options_);
+    if (!step) return step.error();
+    Failure failed = target.status().report.mirror.empty() ? Failure() : claim(target);
+    if (!failed) failed = source.source().prepare_base();
+    if (!failed) failed = target.cluster().take(*step);
+    if (!failed) failed = target.refresh();
+    if (failed || target.status().version != step->version + 1)
+      return failed.value_or(look_again());
+    options_.force = false;
+    failed = claim(target);
+    return failed ? *failed : copy(source, target);
+  }
+
+  Error copy(Side& source, Side& standby) {
+    const std::string route = fmt::format("from {} to {}", source.address(), standby.address());
+    const kv::MirrorStatus& status = standby.status();
+    if (status.role == kv::MirrorRole::kStandby && !std::exchange(needs_base_, false)) {
+      if (Failure failed = recheck_divergence(source, standby)) return *failed;
+      monitor_.set_activity("copying changes " + route);
+      Error error = pump(source, standby, cancel_, &monitor_);
+      // A later compaction of the source must not hide this.
+      if (error.code == "mirror_diverged") monitor_.has_diverged = true;
+      needs_base_ = needs_base(error);
+      if (!needs_base_) return error;
+      monitor_.set_activity("the standby needs a new base: " + error.message);
+      return look_again();
+    }
+    if (!lacks_space_) monitor_.set_error("");
+    monitor_.set_activity("copying a base " + route);
+    monitor_.on_head(Clock::now() - std::chrono::milliseconds(source.status().current_lag_ms),
+                     source.status().head);
+    ++monitor_.bases;
+    Clock::time_point next_line = Clock::now() + 5s;
+    const Failure failed = copy_base(source.source(), standby, [&](uint64_t bytes) {
+      if (monitor_.copied_bytes.exchange(bytes) >> 20 == bytes >> 20 || Clock::now() < next_line)
+        return;
+      monitor_.set_activity(fmt::format("copied {} MiB", bytes >> 20));
+      next_line = Clock::now() + 5s;
+    });
+    monitor_.copied_bytes = 0;
+    return failed.value_or(look_again());
+  }
+
+  Failure recheck_divergence(Side& source, Side& standby) {
+    if (!monitor_.has_diverged) return std::nullopt;
+    const client::Result<Comparison> equal = compare_sides(source, standby);
+    if (!equal && equal.error().code != "differs" && !needs_base(equal.error()))
+      return equal.error();
+    monitor_.has_diverged = !equal || equal->revision != standby.status().head.revision;
+    if (!monitor_.has_diverged) return std::nullopt;
+    return refusal(
+        "an earlier run found that the source was restored, created again, or started from an old "
+        "copy of its disks",
+        "mirror_diverged");
+  }
+
+  Error fence(Side& former, const Side& primary) {
+    const uint64_t left_at = primary.status().position.revision;
+    if (former.options().is_etcd && former.status().head.revision == left_at)
+      return waiting(primary.address() + " is the primary now: stop etcd and this mirror");
+    if (former.options().is_etcd) {
+      return waiting(
+          fmt::format("warning: etcd has changed since the move at revision {}, and is "
+                      "at {}: a client still writes to it, or its leases have expired",
+                      left_at, former.status().head.revision));
+    }
+    Failure failed = former.status().is_primary() ? demote(former, primary) : Failure();
+    if (failed || (failed = claim(former))) return *failed;
+    if (primary.has_left(former, kv::Promotion::kSwitch)) {
+      return waiting(former.address() +
+                     " runs from disks that are older than the switch, so it refuses writes: save "
+                     "its keys, and create it again");
+    }
+    return waiting(fmt::format(
+        "{} was promoted, so {} refuses writes: run 'mirror rejoin' to make it a standby",
+        primary.address(), former.address()));
+  }
+
+  // Makes this the mirror of the standby.  Another one is running if it reports while this waits.
+  Failure claim(Side& standby) {
+    const kv::MirrorStatus& status = standby.status();
+    monitor_.on_standby(status);
+    Failure failed = standby.cluster().take(kv::ReportStep{status.version, monitor_.report()});
+    if (failed && failed->code == "mirror_running") {
+      if (!rivals_report_ms_) rivals_report_ms_ = status.report_log_time_ms;
+      // A mirror that was killed may have had one report on its way.
+      if (status.report_log_time_ms > *rivals_report_ms_ + 2 * (kReportInterval / 1ms))
+        return failed;
+      return waiting("checking whether the previous mirror still runs");
+    }
+    if (failed) return failed;
+    rivals_report_ms_.reset();
+    client::ClientOptions options = standby.options().client;
+    options.timeout = kReportTimeout;
+    client::Result<client::Client> client = client::Client::create(options);
+    if (!client) return client.error();
+    const std::lock_guard lock(mutex_);
+    claim_ = std::make_shared<Claim>(Claim{Cluster(std::move(*client)), status.version});
+    return std::nullopt;
+  }
+
+  RunOptions options_;
+  Monitor& monitor_;
+  bool needs_base_ = false;
+  bool lacks_space_ = false;
+  std::optional<uint64_t> rivals_report_ms_;
+
+  std::mutex mutex_;
+  std::condition_variable stopped_;
+  bool is_stopped_ = false;
+  client::CancelToken cancel_;               // of the attempt; only work() replaces it
+  std::atomic<bool> is_interrupted_{false};  // another thread has cancelled the attempt
+  std::shared_ptr<Claim> claim_;
+};
+
+}  // namespace
+
+Failure run_mirror(const RunOptions& options, const Log& log,
+                   const std::function<bool()>& must_stop) {
+  Monitor monitor(log);
+  std::unique_ptr<backup::MetricsServer> metrics;
+  if (!options.metrics_address.empty()) {
+    auto started = backup::MetricsServer::start(options.metrics_address,
+                                                [&] { return monitor.metrics_text(); });
+    if (!started) return refusal(started.status().message());
+    metrics = std::move(*started);
+  }
+  Runner runner(options, &monitor);
+  std::future<Failure> work = std::async(std::launch::async, &Runner::work, &runner);
+  for (Clock::time_point due = Clock::now();
+       !must_stop() && work.wait_for(100ms) != std::future_status::ready;) {
+    if (Clock::now() < due) continue;
+    due = Clock::now() + kReportInterval;
+    runner.report(/*stops=*/false);
+  }
+  runner.stop();
+  Failure failed = work.get();
+  runner.report(/*stops=*/true);
+  return failed;
+}
+
+}  // namespace kvstore::mirror

@@ -1,0 +1,137 @@
+// Binary and JSON encodings of the structs that list their members in `fields(self, visit)`.
+//
+// A member is a number, a bool, an enum with names_of(), a string, a vector of strings or another
+// such struct.  In JSON, the strings of a member whose name ends in "_base64" are encoded so.
+#pragma once
+
+#include <algorithm>
+#include <iterator>
+#include <string>
+#include <type_traits>
+#include <variant>
+#include <vector>
+
+#include <kvstore/sdk/text/base64.hpp>
+
+#include "base/codec.hpp"
+#include "base/status.hpp"
+
+namespace kvstore::kv {
+
+using Strings = std::vector<std::string>;
+
+template <typename T>
+void put_fields(Encoder* e, const T& value) {
+  if constexpr (std::is_scalar_v<T>) {
+    e->varint(static_cast<uint64_t>(value));
+  } else if constexpr (std::is_convertible_v<T, Bytes>) {
+    e->bytes(value);
+  } else if constexpr (std::is_same_v<T, Strings>) {
+    e->varint(value.size());
+    for (const std::string& text : value) e->bytes(text);
+  } else {
+    T::fields(value, [e](Bytes, const auto& member) { put_fields(e, member); });
+  }
+}
+
+template <typename T>
+void take_fields(Decoder* d, T* value) {
+  if constexpr (std::is_scalar_v<T>) {
+    const uint64_t number = d->varint();
+    *value = static_cast<T>(number);
+    if (static_cast<uint64_t>(*value) != number) d->fail();
+    if constexpr (std::is_enum_v<T>) {
+      if (number >= names_of(T()).size()) d->fail();
+    }
+  } else if constexpr (std::is_convertible_v<T, Bytes>) {
+    *value = d->bytes();
+  } else if constexpr (std::is_same_v<T, Strings>) {
+    for (uint64_t n = d->count(); n != 0 && d->ok(); n--) value->emplace_back(d->bytes());
+  } else {
+    T::fields(*value, [d](Bytes, auto& member) { take_fields(d, &member); });
+  }
+}
+
+// A variant of such structs is its index u8, and then the struct.
+template <typename... T>
+void put_alternative(Encoder* e, const std::variant<T...>& value) {
+  e->u8(static_cast<uint8_t>(value.index()));
+  std::visit([e](const auto& one) { put_fields(e, one); }, value);
+}
+
+template <typename... T>
+void take_alternative(Decoder* d, std::variant<T...>* value) {
+  const size_t index = d->u8();
+  if (index >= sizeof...(T)) d->fail();
+  size_t i = 0;
+  ((i++ == index ? take_fields(d, &value->template emplace<T>()) : void()), ...);
+}
+
+template <typename Json, typename T>
+Json fields_to_json(const T& value, Bytes name = {}) {
+  if constexpr (std::is_enum_v<T>) {
+    return names_of(T())[static_cast<size_t>(value)];
+  } else if constexpr (std::is_scalar_v<T>) {
+    return value;
+  } else if constexpr (std::is_same_v<T, std::string>) {
+    return name.ends_with("_base64") ? sdk::base64_encode(value) : value;
+  } else if constexpr (std::is_same_v<T, Strings>) {
+    Json list = Json::array();
+    for (const std::string& text : value) list.push_back(fields_to_json<Json>(text, name));
+    return list;
+  } else {
+    Json object = Json::object();
+    T::fields(value, [&object](const char* key, const auto& member) {
+      object[key] = fields_to_json<Json>(member, key);
+    });
+    return object;
+  }
+}
+
+// A response may come from a newer version, but a request with an unknown field is a mistake.
+enum class UnknownFields : uint8_t { kIgnore, kRefuse };
+
+// Leaves the members that `json` lacks.  INVALID names the first field that does not fit.
+template <typename Json, typename T>
+Status fields_from_json(const Json& json, UnknownFields unknown, T* value, Bytes name = {}) {
+  const auto wrong = [name](const std::string& why) {
+    return Status(Code::kInvalid,
+                  (name.empty() ? "the document" : "'" + std::string(name) + "'") + why,
+                  Reason::kInvalidArgument);
+  };
+  Status status;
+  if constexpr (std::is_enum_v<T>) {
+    const auto names = names_of(T());
+    const auto found = std::ranges::find_if(names, [&](const char* one) { return json == one; });
+    if (found == names.end()) return wrong(" must be one of " + Json(names).dump());
+    *value = static_cast<T>(found - names.begin());
+  } else if constexpr (std::is_same_v<T, bool>) {
+    if (!json.is_boolean()) return wrong(" must be true or false");
+    json.get_to(*value);
+  } else if constexpr (std::is_same_v<T, uint64_t>) {
+    if (!json.is_number_unsigned()) return wrong(" must be a non-negative integer");
+    json.get_to(*value);
+  } else if constexpr (std::is_same_v<T, std::string>) {
+    if (!json.is_string()) return wrong(" must be a string");
+    const auto& text = json.template get_ref<const std::string&>();
+    auto bytes = name.ends_with("_base64") ? sdk::base64_decode(text) : text;
+    if (!bytes) return wrong(" is not valid base64");
+    *value = std::move(*bytes);
+  } else if constexpr (std::is_same_v<T, Strings>) {
+    if (!json.is_array()) return wrong(" must be a list of strings");
+    for (auto it = json.begin(); it != json.end() && status.ok(); ++it)
+      status = fields_from_json(*it, unknown, &value->emplace_back(), name);
+  } else {
+    if (!json.is_object()) return wrong(" must be a JSON object");
+    for (auto it = json.begin(); it != json.end() && status.ok(); ++it) {
+      if (unknown == UnknownFields::kRefuse)
+        status = wrong(" has the unknown field '" + it.key().substr(0, 64) + "'");
+      T::fields(*value, [&](Bytes key, auto& member) {
+        if (key == it.key()) status = fields_from_json(*it, unknown, &member, key);
+      });
+    }
+  }
+  return status;
+}
+
+}  // namespace kvstore::kv

@@ -1,0 +1,34 @@
+// The transitions between the roles of a store.
+#pragma once
+
+#include <cstdint>
+
+#include "kv/mirror/steps.hpp"
+
+namespace kvstore::kv {
+
+// What a transition needs to know about the store.
+struct RoleContext {
+  FeedPosition head;
+  bool has_data = false;   // revisions or leases
+  bool has_rules = false;  // namespaces, or users other than root
+  uint64_t unix_time_ms = 0;
+  uint64_t log_time_ms = 0;
+};
+
+// These return the state after a step whose version is that of `state`, or the refusal.  After a
+// promotion, the store must raise its revision to that of the handover.
+Result<MirrorState> after_step(MirrorState state, const FollowStep& step, const RoleContext& store);
+Result<MirrorState> after_step(MirrorState state, const ReportStep& step, const RoleContext& store);
+Result<MirrorState> after_step(MirrorState state, const DemoteStep& step, const RoleContext& store);
+Result<MirrorState> after_step(MirrorState state, const PromoteStep& step,
+                               const RoleContext& store);
+
+// Checks that the state of another history may replace one at `own_revision`.  Revisions never
+// decrease, and none may name two states.
+Status check_replaceable(uint64_t own_revision, uint64_t source_revision);
+
+// Returns the error for a step that was made for another version or position.
+Status mirror_changed();
+
+}  // namespace kvstore::kv

@@ -1,0 +1,134 @@
+// The commands of a mirror.  Each is also the request of the verb "mirror." + kVerb.
+//
+// A step names the MirrorState::version that its sender saw.  At another version it fails with
+// kMirrorChanged, so a late retry or a second sender changes nothing.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <variant>
+
+#include "kv/mirror/state.hpp"
+
+namespace kvstore::kv {
+
+// Makes the store follow `peer`, or updates what it knows about its source.
+struct FollowStep {
+  static constexpr const char* kVerb = "follow";
+  uint64_t version = 0;
+  MirrorPeer peer = {};
+  uint64_t epoch = 0;
+  // The head of the source.  For a demoted store that follows its successor: that one's handover.
+  FeedPosition position = {};
+  bool force = false;  // a base will replace the data, wherever it came from
+
+  static void fields(auto& self, const auto& visit) {
+    visit("version", self.version);
+    visit("peer", self.peer);
+    visit("epoch", self.epoch);
+    visit("position", self.position);
+    visit("force", self.force);
+  }
+};
+
+// Replaces the state with the base (base.hpp) in an upload.
+struct InstallStep {
+  static constexpr const char* kVerb = "install";
+  uint64_t version = 0;
+  uint64_t upload_id = 0;
+  uint64_t upload_bytes = 0;
+
+  static void fields(auto& self, const auto& visit) {
+    visit("version", self.version);
+    visit("upload_id", self.upload_id);
+    visit("upload_bytes", self.upload_bytes);
+  }
+};
+
+// Applies the records of the source's feed that follow `from`.  They are those of the upload, if
+// there is one, and then `records`.  They must end with a whole revision.  Unless the result has
+// `succeeded`, only the first revisions were applied.
+struct ApplyStep {
+  static constexpr const char* kVerb = "apply";
+  uint64_t version = 0;
+  FeedPosition from = {};
+  std::string records = {};
+  uint64_t upload_id = 0;
+  uint64_t upload_bytes = 0;
+
+  static void fields(auto& self, const auto& visit) {
+    visit("version", self.version);
+    visit("from", self.from);
+    visit("records_base64", self.records);
+    visit("upload_id", self.upload_id);
+    visit("upload_bytes", self.upload_bytes);
+  }
+};
+// A revision above one of these limits is INVALID with kTxnTooLarge.  Only a base can bring it.
+inline constexpr uint64_t kApplyChangesMax = 250'000;
+inline constexpr uint64_t kApplyBytesMax = 256 << 20;  // of new values, and of the replaced ones
+
+// Records a report.  Fails with kMirrorRunning while another mirror reports.
+struct ReportStep {
+  static constexpr const char* kVerb = "report";
+  uint64_t version = 0;
+  MirrorReport report = {};
+  bool stops = false;  // another mirror may take over at once
+
+  static void fields(auto& self, const auto& visit) {
+    visit("version", self.version);
+    visit("report", self.report);
+    visit("stops", self.stops);
+  }
+};
+
+// Ends the writes of a primary.  If `epoch` is above its own, `peer` has already replaced it.
+// Otherwise this begins a planned switch to `peer`.
+struct DemoteStep {
+  static constexpr const char* kVerb = "demote";
+  uint64_t version = 0;
+  MirrorPeer peer = {};
+  uint64_t epoch = 0;
+
+  static void fields(auto& self, const auto& visit) {
+    visit("version", self.version);
+    visit("peer", self.peer);
+    visit("epoch", self.epoch);
+  }
+};
+
+// Makes the store a primary.  A switch needs a standby that has reached `position`.  A failover
+// raises the revision by kRevisionGap.
+struct PromoteStep {
+  static constexpr const char* kVerb = "promote";
+  uint64_t version = 0;
+  Promotion promotion = Promotion::kNone;
+  FeedPosition position = {};
+
+  static void fields(auto& self, const auto& visit) {
+    visit("version", self.version);
+    visit("promotion", self.promotion);
+    visit("position", self.position);
+  }
+};
+
+// The indexes are encoded.
+using MirrorStep =
+    std::variant<FollowStep, InstallStep, ApplyStep, ReportStep, DemoteStep, PromoteStep>;
+
+inline std::string encode_mirror_step(const MirrorStep& step) {
+  std::string out;
+  Encoder e(&out);
+  put_alternative(&e, step);
+  return out;
+}
+
+inline Result<MirrorStep> decode_mirror_step(Bytes bytes) {
+  MirrorStep step;
+  Decoder d(bytes);
+  take_alternative(&d, &step);
+  if (!d.done()) return invalid("the step of the mirror is malformed");
+  return step;
+}
+
+}  // namespace kvstore::kv

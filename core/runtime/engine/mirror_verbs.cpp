@@ -1,0 +1,161 @@
+#include "runtime/engine/mirror_verbs.hpp"
+
+#include <utility>
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "kv/commands/command_codec.hpp"
+#include "kv/mirror/document.hpp"
+#include "kv/mirror/queries.hpp"
+#include "kv/mirror/steps.hpp"
+#include "kv/read/reader.hpp"
+#include "node/json_fields.hpp"
+#include "runtime/auth/tokens.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+template <typename Response>
+Result<std::string> response_text(Result<Response> response) {
+  if (!response) return response.status();
+  return kv::document_text<nlohmann::ordered_json>(std::move(*response));
+}
+
+Status split_upload(const kv::UploadRequest& upload, std::vector<kv::Command>* commands) {
+  if (upload.offset % kv::kPartBytes != 0 || upload.offset / kv::kPartBytes > INT32_MAX)
+    return invalid_argument(fmt::format("'offset' must be a multiple of {}", kv::kPartBytes));
+  if (upload.data.empty()) commands->emplace_back(kv::UploadAbort{upload.upload_id});
+  for (uint64_t at = 0; at < upload.data.size(); at += kv::kPartBytes) {
+    const auto part = static_cast<uint32_t>((upload.offset + at) / kv::kPartBytes);
+    commands->emplace_back(
+        kv::UploadPart{upload.upload_id, part, upload.data.substr(at, kv::kPartBytes)});
+  }
+  return Status();
+}
+
+}  // namespace
+
+struct MirrorVerbs::Job {
+  std::shared_ptr<void> owner;  // see Engine::Parts
+  ControlPtr control;
+  Verdict verdict;
+  std::vector<kv::Command> commands = {};
+};
+
+MirrorVerbs::MirrorVerbs(Gate* gate, kv::Store* state, FatalFn fatal)
+    : gate_(gate), state_(state), fatal_(std::move(fatal)) {
+  worker_.start("kvs-mirror", gate->parts().pool, [](std::vector<std::function<void()>>* tasks) {
+    for (auto& task : *tasks) std::exchange(task, nullptr)();
+  });
+}
+
+void MirrorVerbs::run(ControlPtr control, const Verdict& verdict) {
+  const auto job =
+      std::make_shared<Job>(Job{gate_->parts().owner.lock(), std::move(control), verdict});
+  post(job, [this, job] { return start(job); });
+}
+
+void MirrorVerbs::post(const JobPtr& job, std::function<Status()> work) {
+  const bool is_queued = worker_.push([job, work = std::move(work)] {
+    if (Status s = work(); !s.ok()) job->control->fail(s);
+  });
+  if (!is_queued) job->control->fail({Code::kCancelled, "the node is shutting down"});
+}
+
+template <typename Request>
+Status MirrorVerbs::start(const JobPtr& job) {
+  Request request;
+  Status parsed = kv::parse_document<nlohmann::json>(std::exchange(job->control->json, {}),
+                                                     kv::UnknownFields::kRefuse, &request);
+  if (!parsed.ok()) return parsed;
+  if constexpr (requires { typename Request::Response; }) {
+    read(job, [request](kv::View& view) { return response_text(kv::serve_query(view, request)); });
+  } else if constexpr (std::is_same_v<Request, kv::UploadRequest>) {
+    if (Status s = split_upload(request, &job->commands); !s.ok()) return s;
+    propose(job, 0);
+  } else {
+    job->commands.emplace_back(kv::MirrorCommand{kv::encode_mirror_step(std::move(request)),
+                                                 secure_random(kv::auth::kSecretBytes)});
+    propose(job, 0);
+  }
+  return Status();
+}
+
+Status MirrorVerbs::start(const JobPtr& job) {
+  const Bytes verb = job->control->verb;
+  if (verb == "mirror.feed") return start<kv::FeedQuery>(job);
+  if (verb == "mirror.value") return start<kv::ValueQuery>(job);
+  if (verb == "mirror.digest") return start<kv::DigestQuery>(job);
+  if (verb == "mirror.upload") return start<kv::UploadRequest>(job);
+  if (verb == "mirror.follow") return start<kv::FollowStep>(job);
+  if (verb == "mirror.install") return start<kv::InstallStep>(job);
+  if (verb == "mirror.apply") return start<kv::ApplyStep>(job);
+  if (verb == "mirror.report") return start<kv::ReportStep>(job);
+  if (verb == "mirror.demote") return start<kv::DemoteStep>(job);
+  if (verb == "mirror.promote") return start<kv::PromoteStep>(job);
+  if (verb != "mirror.status") return {Code::kUnsupported, fmt::format("unknown verb '{}'", verb)};
+  read(job, [this](kv::View& view) {
+    Result<kv::MirrorStatus> status = kv::read_mirror_status(view, gate_->parts().clock->wall_ms());
+    if (status) status->cluster_id = gate_->parts().cluster_id();
+    return response_text(status);
+  });
+  return Status();
+}
+
+void MirrorVerbs::read(const JobPtr& job, Query query) {
+  auto barrier = std::make_unique<Read>();
+  barrier->deadline_ms = job->control->deadline_ms;
+  barrier->may_forward = job->control->may_forward;
+  barrier->done = Completion<ReadOutcome>([this, job, query = std::move(query)](ReadOutcome&& out) {
+    if (out.code != Code::kOk) return job->control->fail({out.code, out.message, out.reason});
+    gate_->caught_up();
+    post(job, [this, job, query] {
+      Status status = serve(job, query);
+      if (is_fatal_state_error(status.code())) fatal_(status);
+      return status;
+    });
+  });
+  gate_->parts().raft_thread->read(std::move(barrier));
+}
+
+Status MirrorVerbs::serve(const JobPtr& job, const Query& query) {
+  Control& control = *job->control;
+  if (gate_->parts().clock->now_ms() >= control.deadline_ms)
+    return {Code::kTimeout, "too many requests of mirrors are waiting"};
+  Result<std::string> json = [&]() -> Result<std::string> {
+    const Result<std::unique_ptr<kv::View>> view = state_->open_view();
+    const Result<uint64_t> revision = view ? kv::read_revision(**view) : view.status();
+    if (!revision) return revision.status();
+    const Access access{.need = kv::auth::need_of(control.verb), .action = control.verb};
+    if (Status s = gate_->recheck(view->get(), *revision, &job->verdict, access); !s.ok()) return s;
+    return query(**view);
+  }();
+  if (json) control.finish(Code::kOk, {}, std::move(*json));
+  return json.status();
+}
+
+// One at a time, because the leader may delay a large command, and parts must arrive in order.
+void MirrorVerbs::propose(const JobPtr& job, size_t next) {
+  const kv::Command command = std::move(job->commands[next]);
+  auto proposal = std::make_unique<Proposal>();
+  proposal->command = kv::encode_command(command, job->verdict.caller);
+  proposal->level = kv::kMirrorLevel;
+  proposal->deadline_ms = job->control->deadline_ms;
+  proposal->may_forward = job->control->may_forward;
+  const bool is_step = std::holds_alternative<kv::MirrorCommand>(command);
+  proposal->done = Completion<ProposalOutcome>([this, job, next, is_step](ProposalOutcome&& out) {
+    if (out.code != Code::kOk) return job->control->fail(out.status());
+    if (next + 1 == job->commands.size()) {
+      const Result response(kv::StepResponse{!is_step || out.result.succeeded});
+      return job->control->finish(Code::kOk, {}, *response_text(response));
+    }
+    post(job, [this, job, next] {
+      propose(job, next + 1);
+      return Status();
+    });
+  });
+  gate_->parts().raft_thread->submit(std::move(proposal));
+}
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,47 @@
+// Runs the verbs `mirror.*` on the node that received them.
+//
+// A query waits for a read barrier, and then reads a view.  A step becomes a command.  Their
+// documents have megabytes, so they are handled on the thread `kvs-mirror`.
+// Concurrency: [any-thread].
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <vector>
+
+#include "runtime/auth/gate.hpp"
+#include "runtime/fatal.hpp"
+
+namespace kvstore::node::runtime {
+
+class MirrorVerbs {
+ public:
+  MirrorVerbs(Gate* gate, kv::Store* state, FatalFn fatal);
+  // Later verbs fail with CANCELLED.
+  void stop() { worker_.stop(); }
+
+  // Completes the control later.  The gate has admitted it with `verdict`.
+  void run(ControlPtr control, const Verdict& verdict);
+
+ private:
+  struct Job;
+  using JobPtr = std::shared_ptr<Job>;
+  // Returns the JSON of a response.
+  using Query = std::function<Result<std::string>(kv::View&)>;
+
+  // An error of `work` fails the job.
+  void post(const JobPtr& job, std::function<Status()> work);
+  Status start(const JobPtr& job);
+  template <typename Request>
+  Status start(const JobPtr& job);
+  void read(const JobPtr& job, Query query);
+  Status serve(const JobPtr& job, const Query& query);
+  void propose(const JobPtr& job, size_t next);
+
+  Gate* const gate_;
+  kv::Store* const state_;
+  const FatalFn fatal_;
+  Worker<std::function<void()>> worker_;
+};
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,118 @@
+"""Goal: a move from etcd loses nothing silently when etcd or its clients misbehave.
+
+Method: runs the real etcd of $ETCD.
+"""
+import contextlib
+import os
+import shutil
+import subprocess
+import time
+
+from harness import MIB, TIMEOUT, Cluster, Etcd, Program, equal, wait_for
+from mirrors import Mirror, await_copy, command, copy_once, keys, leases, mirror, rolled_back, status
+from workload import in_background
+
+
+class RestartingEtcd(Etcd):
+    def restart(self):
+        self.start()
+        wait_for("etcd", lambda: self.kv.Range(key=b"x"))
+
+
+def test_locks_and_users_while_the_switch_waits():
+    with Etcd("--bcrypt-cost=4") as etcd, Cluster() as target, contextlib.ExitStack() as stack:
+        for name in "gone", "kept":
+            etcd.etcdctl("user", "add", name + ":x")
+        etcd.lease.LeaseGrant(ID=7, TTL=600)
+        copy_once(etcd, target)
+        with in_background(lambda _: etcd.kv.Put(key=b"busy") and time.sleep(0.05)):
+            switch = stack.enter_context(Program(command("switch", etcd, target), stderr=subprocess.STDOUT))
+            assert "Waiting" in switch.receive()
+            etcd.lease.LeaseRevoke(ID=7)
+            etcd.kv.Put(key=b"lock", lease=etcd.lease.LeaseGrant(ID=7, TTL=5).ID)
+            etcd.etcdctl("user", "delete", "gone")
+            time.sleep(5)
+        wait_for("the switch", lambda: status(target)["role"] == "primary")
+        equal((keys(target), leases(target)), (["busy", "lock"], {7: 5000}))
+        equal(target.etcdctl("user", "list"), "kept\n")
+
+
+def test_a_rollback_that_spares_the_first_keys():
+    with RestartingEtcd() as etcd, Cluster() as target:
+        for number in range(100):
+            etcd.kv.Put(key=b"a%d" % number)
+        with rolled_back(etcd):
+            etcd.kv.Put(key=b"undone")
+            copy_once(etcd, target)
+        for key in b"x", b"y":
+            etcd.kv.Put(key=key)
+        assert "restored" in mirror("run", etcd, target, code=5)
+        copy_once(etcd, target, "--force")
+        equal(keys(target)[100:], ["x", "y"])
+
+
+def test_a_rollback_is_remembered():
+    with RestartingEtcd() as etcd, Cluster() as target:
+        for number in range(100):
+            etcd.kv.Put(key=b"a%d" % number)
+        with rolled_back(etcd):
+            for key in b"undone", b"lock":
+                etcd.kv.Put(key=key)
+            etcd.kv.DeleteRange(key=b"lock")
+            copy_once(etcd, target)
+        for _ in range(5):  # until the sample no longer shows it
+            assert "restored" in mirror("run", etcd, target, code=5)
+            etcd.kv.Put(key=b"x")
+        assert "has lost changes" in mirror("switch", etcd, target, code=5)
+
+
+def test_compactions_at_the_head_need_no_base():
+    with Etcd() as etcd, Cluster() as target, Mirror(etcd, target) as running:
+        await_copy(etcd, target)
+        for number in range(8):
+            revision = etcd.kv.Put(key=b"k").header.revision
+            if number != 0:
+                etcd.kv.Compact(revision=revision)
+            await_copy(etcd, target)
+        equal(running.bases(), 1)
+
+
+def test_an_endpoint_of_another_etcd():
+    with Etcd() as etcd, Etcd() as other, Cluster() as target:
+        etcd.lease.LeaseGrant(ID=7, TTL=600)
+        with subprocess.Popen(command("run", None, target, f"--from-etcd={etcd.address},{other.address}")) as running:
+            try:
+                await_copy(etcd, target)
+                etcd.kill()
+                equal(running.wait(TIMEOUT), 5)
+            finally:
+                running.kill()
+        equal(leases(target), {7: 600_000})
+
+
+def test_a_learner_is_listed_first():
+    with Etcd() as etcd, Cluster() as target, contextlib.ExitStack() as stack:
+        learner = Etcd()
+        stack.callback(shutil.rmtree, learner.dir)
+        etcd.etcdctl("member", "add", "learner", "--learner", "--peer-urls=http://" + learner.raft_address)
+        learner.flags = ["--name=learner", "--initial-cluster-state=existing",
+                         f"--initial-cluster=etcd=http://{etcd.raft_address},learner=http://{learner.raft_address}"]
+        learner.start()
+        stack.callback(learner.kill)
+        wait_for("the learner", lambda: learner.kv.Range(key=b"x", serializable=True))
+        copy_once(etcd, target)
+        etcd.kv.Put(key=b"k")
+        mirror("switch", None, target, f"--from-etcd={learner.address},{etcd.address}")
+        equal(keys(target), ["k"])
+
+
+def test_a_backlog_that_exceeds_one_message():
+    with Etcd() as etcd, Cluster() as target:
+        copy_once(etcd, target)
+        for number in range(60):
+            etcd.kv.Put(key=b"%d" % number, value=os.urandom(MIB))
+        with Mirror(etcd, target) as running:
+            await_copy(etcd, target)
+            equal(running.bases(), 0)
+            assert "KVS_SANITIZE" in os.environ or running.peak_memory() < 128 * MIB, running.peak_memory()
+        assert "60 keys" in mirror("verify", etcd, target)
