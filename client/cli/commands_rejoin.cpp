@@ -14,7 +14,7 @@
 namespace kvstore::cli {
 namespace {
 
-// What an old primary has accepted after the last change that reached its standby.
+// The writes of an old primary after the last change that reached its standby.
 struct LostWrites {
   uint64_t puts = 0;
   std::set<std::string> deletions;  // bounded by the history of the cluster

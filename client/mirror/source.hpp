@@ -1,4 +1,4 @@
-// What a mirror reads: a kvstore cluster or etcd.
+// The source of a mirror: a kvstore cluster or etcd.
 #pragma once
 
 #include <memory>

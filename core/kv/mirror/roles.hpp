@@ -7,7 +7,7 @@
 
 namespace kvstore::kv {
 
-// What a transition needs to know about the store.
+// The facts about the store that a transition needs.
 struct RoleContext {
   FeedPosition head;
   bool has_data = false;   // revisions or leases

@@ -59,7 +59,7 @@ struct MirrorPeer {
   }
 };
 
-// What the mirror last said about itself.
+// The mirror's last report.
 struct MirrorReport {
   std::string mirror = {};  // unique to its process; empty: it has stopped
   uint64_t source_revision = 0;

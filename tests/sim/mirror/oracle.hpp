@@ -12,7 +12,7 @@ namespace kvstore::sim::mirror {
 
 inline constexpr uint64_t kTtlMs = 1'200;  // of all leases and keys
 
-// What is known about one cluster.
+// The known state of one cluster.
 struct Facts {
   uint64_t applied = 0;  // the highest index that a node has applied
   bool is_primary = true;
