@@ -110,7 +110,7 @@ def test_prefixes_go_to_a_keyspace_without_users():
             write_all_kinds(source, "hidden/")
             await_copy(source, standby, "copy")
         assert ": 10 keys" in mirror("verify", source, standby, *flags)
-        equal(ok(standby[0], "GET", "/keyspaces/copy")["keys"], 10)
+        wait_for("the replica's next report", lambda: ok(standby[0], "GET", "/keyspaces/copy")["keys"] == 10)
         snapshot = ok(standby[0], "GET", "/keyspaces/copy/admin/snapshot")
         assert b"hidden" not in snapshot and b"auth/" not in snapshot and len(snapshot) < 11 * MIB
         put(standby, "default-is-writable")
