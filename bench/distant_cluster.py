@@ -65,10 +65,10 @@ class DistantCluster(KeyspaceCluster):
     def __init__(self, delays_ms: dict[int, float], settings: list[str]) -> None:
         super().__init__(3, settings)
         self.delays_ms = delays_ms
-        self.memory = tempfile.TemporaryDirectory(dir="/dev/shm")
+        self.tmpfs = tempfile.TemporaryDirectory(dir="/dev/shm")
 
     def __exit__(self, *_: object) -> None:
-        with self.memory:
+        with self.tmpfs:
             super().__exit__()
 
     def address(self, node: int) -> str:
@@ -84,7 +84,7 @@ class DistantCluster(KeyspaceCluster):
             command[at:at + 2] = ["--peers", self.address(0)]
             # A real learner does not compete for the voters' cores and disk.
             command = ["chrt", "--idle", "0", *command]
-            command[command.index("--data-dir") + 1] = f"{self.memory.name}/node{node}"
+            command[command.index("--data-dir") + 1] = f"{self.tmpfs.name}/node{node}"
         return [*command, "--advertise-address", self.address(node)]
 
     def add_learner(self, node: int) -> None:
