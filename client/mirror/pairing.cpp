@@ -29,11 +29,12 @@ std::optional<Pairing> succession(Side& primary, Side& former) {
 }
 
 // The server checks the leases and the rules.  A store of format 1 can have keys at revision 1.
-bool is_unused(Side& side) {
+client::Result<bool> is_unused(Side& side) {
   const kv::MirrorStatus& status = side.status();
   if (status.head.revision > 1 || status.role == MirrorRole::kStandby) return false;
   const client::Result<kv::DataPage> keys = side.source().read_digests({});
-  return !keys || keys->data.empty();
+  if (!keys) return keys.error();
+  return keys->data.empty();
 }
 
 // Explains why the target needs --force.
@@ -68,9 +69,13 @@ client::Result<Pairing> pair_sides(Side& from, Side& to, const RunOptions& optio
                     "--from, and a new cluster as --to",
                     to.address()));
   }
-  if (options.force || (!to.has_left(from, Promotion::kDetach) && is_unused(to)))
-    return Pairing{Action::kStart, from, to};
-  return refusal(other_data(from, to), "mirror_diverged");
+  if (!options.force) {
+    const client::Result<bool> is_free =
+        to.has_left(from, Promotion::kDetach) ? false : is_unused(to);
+    if (!is_free) return is_free.error();
+    if (!*is_free) return refusal(other_data(from, to), "mirror_diverged");
+  }
+  return Pairing{Action::kStart, from, to};
 }
 
 client::Result<kv::FollowStep> first_step(const Side& source, const Side& target,

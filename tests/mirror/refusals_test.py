@@ -6,6 +6,7 @@ import shutil
 
 from harness import Cluster, Etcd, equal
 from mirrors import Mirror, await_copy, await_equal, compact, copy_once, keys, mirror, put, refusal, rolled_back, status
+from switch_test import proxy
 
 
 def refused(reason, verb, source, target, *flags):
@@ -33,6 +34,13 @@ def test_a_target_with_other_data():
             await_equal(source, target)
         equal(keys(target), ["a", "b"])
         equal(refusal(target[0], "GET", f"/watch?prefix=&from_revision={old + 1}&wait=1s"), (410, "compacted"))
+
+
+def test_an_unreadable_target_does_not_count_as_empty():
+    with (Cluster() as source, Cluster() as target, proxy(target[0], lambda verb, _: verb == "digest") as address,
+          Mirror(source, address, "--timeout=1s") as running):
+        running.await_log(address)
+        equal(status(target)["role"], "primary")
 
 
 def test_a_circle_and_a_second_mirror():
