@@ -219,6 +219,7 @@ class Client::Impl {
 
   Server& server() { return servers_[current_]; }
   size_t server_count() const { return servers_.size(); }
+  bool is_left_behind() const { return common_->server != current_; }
   void use_next_server() { use_server(current_ + 1); }
   Deadline deadline() const { return Clock::now() + options_.timeout; }
   void forget_token() { token_.reset(); }
@@ -239,7 +240,7 @@ class Client::Impl {
   }
 
   Failure try_servers(FunctionRef<Failure(std::string_view token)> attempt) {
-    if (const size_t chosen = common_->server; chosen != current_) use_server(chosen);
+    if (is_left_behind()) use_server(common_->server);
     for (size_t left = servers_.size();;) {
       const bool has_old_token = token_.has_value();
       Failure failed = server().establish(
@@ -324,6 +325,10 @@ Failure Client::send(const Proto& request, bool is_last) {
 client::Result<Received> Client::receive(Proto* response, std::chrono::milliseconds timeout) {
   const client::Result<Received> received = impl_->server().read(response, Clock::now() + timeout);
   return received ? received : impl_->fail(received.error());
+}
+
+bool Client::is_left_behind() const {
+  return impl_->is_left_behind();
 }
 
 void Client::prefer_leader() {

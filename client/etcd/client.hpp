@@ -62,6 +62,8 @@ class Client {
   // buffered, so a slow caller slows the server.  Every error ends the stream.
   client::Result<Received> receive(Proto* response, std::chrono::milliseconds timeout);
 
+  // Returns true if a sibling has left the server of this client's stream.
+  bool is_left_behind() const;
   // Selects the leader, if it is among the servers.
   void prefer_leader();
   // Fails if this client or a sibling has checked another id before.

@@ -56,6 +56,9 @@ Failure EtcdFeed::open(const kv::FeedQuery& query) {
 
 // Each revision of etcd has a change, so a watch on all keys shows its own progress and any gap.
 Failure EtcdFeed::open_watch() {
+  changes_.clear();
+  key_hashes_.clear();
+  is_live_ = false;
   pb::WatchRequest request;
   pb::WatchCreateRequest& create = *request.mutable_create_request();
   create.set_key(std::string(1, '\0'));
@@ -150,6 +153,7 @@ void EtcdFeed::set_lease(uint64_t id, uint64_t ttl_ms) {
 }
 
 Failure EtcdFeed::receive() {
+  if (watch_.is_left_behind()) return open_watch();  // its member may hang
   pb::WatchResponse response;
   const auto received = watch_.receive(&response, patience_);
   // Fragments are the last resort: etcd's time to cut them grows with the square of their events.

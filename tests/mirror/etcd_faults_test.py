@@ -106,6 +106,28 @@ def test_a_learner_is_listed_first():
         equal(keys(target), ["k"])
 
 
+def test_the_watch_leaves_a_hung_member():
+    members = [Etcd() for _ in range(3)]
+    peers = ",".join(f"m{number}=http://{member.raft_address}" for number, member in enumerate(members))
+    with Cluster() as target, contextlib.ExitStack() as stack:
+        for number, member in enumerate(members):
+            stack.callback(shutil.rmtree, member.dir)
+            member.flags = [f"--name=m{number}", "--initial-cluster=" + peers]
+            member.start()
+            stack.callback(member.kill)
+        hung, healthy, _ = members
+        for member in members:
+            wait_for("a leader", lambda member=member: member.kv.Put(key=b"before"))
+        with Mirror(None, target, f"--from-etcd={hung.address},{healthy.address}") as running:
+            running.await_log("copying changes")
+            healthy.kv.Put(key=b"watched")
+            await_copy(healthy, target)
+            hung.pause()
+            wait_for("a write", lambda: healthy.kv.Put(key=b"after"), 3 * TIMEOUT)
+            await_copy(healthy, target)
+            assert "does not deliver" not in running.log()
+
+
 def test_a_backlog_that_exceeds_one_message():
     with Etcd() as etcd, Cluster() as target:
         copy_once(etcd, target)
