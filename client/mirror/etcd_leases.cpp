@@ -25,11 +25,11 @@ client::Result<std::vector<uint64_t>> list_etcd_leases(etcd::Client& client) {
   return ids;
 }
 
-client::Result<std::map<uint64_t, uint64_t>> renew_etcd_leases(etcd::Client& client) {
+client::Result<LeaseTtls> renew_etcd_leases(etcd::Client& client) {
   const auto ids = list_etcd_leases(client);
   if (!ids) return ids.error();
   if (Failure failed = client.open_stream("/etcdserverpb.Lease/LeaseKeepAlive")) return *failed;
-  std::map<uint64_t, uint64_t> ttls;
+  LeaseTtls ttls;
   for (size_t sent = 0, done = 0; done < ids->size(); done++) {
     for (; sent < std::min(ids->size(), done + kRenewalsInFlight); sent++) {
       etcdserverpb::LeaseKeepAliveRequest request;
@@ -41,8 +41,8 @@ client::Result<std::map<uint64_t, uint64_t>> renew_etcd_leases(etcd::Client& cli
     if (!received) return received.error();
     if (*received != etcd::Client::Received::kMessage)
       return Error{client::ErrorKind::kUnreachable, "timeout", "etcd does not renew its leases"};
-    if (lease.ttl() > 0)
-      ttls[static_cast<uint64_t>(lease.id())] = static_cast<uint64_t>(lease.ttl()) * 1000;
+    ttls[static_cast<uint64_t>(lease.id())] =
+        static_cast<uint64_t>(std::max<int64_t>(lease.ttl(), 0)) * 1000;
   }
   return ttls;
 }

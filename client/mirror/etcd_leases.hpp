@@ -14,8 +14,11 @@ namespace kvstore::mirror {
 
 client::Result<std::vector<uint64_t>> list_etcd_leases(etcd::Client& client);
 
-// Renews all leases.  Returns the TTLs of those that are alive, in ms and by id.
-client::Result<std::map<uint64_t, uint64_t>> renew_etcd_leases(etcd::Client& client);
+// TTLs in ms, by lease id.
+using LeaseTtls = std::map<uint64_t, uint64_t>;
+
+// Renews all leases.  One that ends before its turn has the TTL 0.
+client::Result<LeaseTtls> renew_etcd_leases(etcd::Client& client);
 
 // Renews all leases for as long as it exists, in place of their holders.
 class EtcdLeaseKeeper {

@@ -37,12 +37,12 @@ Failure copy_etcd_rules(Side& from, Side& to) {
 }
 
 // The feed misses the newest leases, and the new TTL of an id that was granted again.
-Failure copy_etcd_ttls(Side& from, Side& to, const std::vector<uint64_t>& expected,
-                       const Log& log) {
+Failure copy_etcd_ttls(Side& from, Side& to, const LeaseTtls& expected, const Log& log) {
   auto ttls = renew_etcd_leases(from.etcd_client());
   if (!ttls) return ttls.error();
-  const auto ended =
-      std::ranges::count_if(expected, [&](uint64_t id) { return !ttls->contains(id); });
+  std::erase_if(*ttls, [](const auto& lease) { return lease.second == 0; });
+  const auto ended = std::ranges::count_if(
+      expected, [&](const auto& lease) { return !ttls->contains(lease.first); });
   if (ended != 0) log(fmt::format("Warning: {} of etcd's leases ended during the switch.", ended));
   const auto copied = to.cluster().client().list_leases();
   if (!copied) return copied.error();
@@ -57,7 +57,7 @@ Failure copy_etcd_ttls(Side& from, Side& to, const std::vector<uint64_t>& expect
   return apply_event(to, event);
 }
 
-Failure complete_copy(Side& from, Side& to, const std::vector<uint64_t>& leases, const Log& log) {
+Failure complete_copy(Side& from, Side& to, const LeaseTtls& leases, const Log& log) {
   const client::Result<Comparison> equal = compare_sides(from, to);
   if (!equal) return equal.error();
   log(fmt::format("Both sides are equal at revision {}.", equal->revision));
@@ -84,9 +84,8 @@ Failure switch_etcd(Side& from, Side& to, std::chrono::milliseconds patience, co
   client::Result<etcd::Client> renewer = from.etcd_client().sibling(cancel);
   if (!renewer) return renewer.error();
   renewer->prefer_leader();  // a follower forwards one renewal at a time
-  const auto leases = list_etcd_leases(*renewer);
-  if (Failure failed = leases ? failure_of(renew_etcd_leases(*renewer)) : leases.error())
-    return failed;
+  const auto leases = renew_etcd_leases(*renewer);
+  if (!leases) return leases.error();
   const EtcdLeaseKeeper keeper(std::move(*renewer), cancel);
 
   const uint64_t& revision = from.status().head.revision;

@@ -140,8 +140,8 @@ class Runner {
     const kv::MirrorStatus& status = target.status();
     if (options_.force && status.role == kv::MirrorRole::kStandby) {
       // The feed does not detect every difference.
-      Failure failed = recheck_divergence(source, target);
-      if (!failed) failed = failure_of(compare_sides(source, target));
+      Failure failed = monitor_.has_diverged ? recheck_divergence(source, target)
+                                             : failure_of(compare_sides(source, target));
       if (!failed || needs_base(*failed)) failed = catch_up(source.source(), target);
       if (failed && (failed->code == "mirror_diverged" || failed->code == "differs")) {
         monitor_.has_diverged = true;

@@ -64,8 +64,7 @@ Status ReplayFileReader::take(Bytes record) {
   if (kind == kReplayEvent) {
     kv::SystemEvent event;
     kv::take_fields(&d, &event);
-    if (!d.done() || event.keys.empty() || event.keys.size() != event.values.size())
-      return corrupt("an event is malformed");
+    if (!d.done() || !event.is_well_formed()) return corrupt("an event is malformed");
     return replayer_->add_event(event);
   }
   // The elements of a braced list are evaluated in order.

@@ -32,8 +32,7 @@ Result<SystemEvent> decode_event(Bytes bytes) {
   if (d.u8() != kEventFormat) return corrupt("event: unknown format");
   SystemEvent event;
   take_fields(&d, &event);
-  if (!d.done() || event.keys.empty() || event.keys.size() != event.values.size())
-    return corrupt("event: malformed");
+  if (!d.done() || !event.is_well_formed()) return corrupt("event: malformed");
   return event;
 }
 

@@ -23,8 +23,7 @@ Result<std::vector<FeedRecord>> decode_feed(Bytes bytes) {
       return Status(Code::kInvalid, "the step has too many records", Reason::kTxnTooLarge);
     take_alternative(&d, &records.emplace_back());
     const auto* event = std::get_if<SystemEvent>(&records.back());
-    if (event != nullptr && (event->keys.empty() || event->keys.size() != event->values.size()))
-      d.fail();
+    if (event != nullptr && !event->is_well_formed()) d.fail();
   }
   if (!d.ok()) return invalid("a record of the feed is malformed, or from a newer version");
   return records;

@@ -78,6 +78,7 @@ struct SystemEvent {
     keys.emplace_back(key);
     values.emplace_back(value);
   }
+  bool is_well_formed() const { return !keys.empty() && keys.size() == values.size(); }
   bool concerns(Bytes prefix) const { return keys.front().starts_with(prefix); }
   static void fields(auto& self, const auto& visit) {
     visit("revision", self.revision);
