@@ -208,8 +208,8 @@ class Node {
   PeriodicTasks tasks_{ctx_, proposer_};
   SessionSharing sessions_{ctx_, forwarder_};
 
-  Health health_{ctx_,     discovery_.peers, discovery_.formation, discovery_.claim,
-                 reserve_, replicas_};
+  Health health_{
+      ctx_, discovery_.peers, discovery_.formation, discovery_.claim, reserve_, replicas_, reads_};
   StatusReport status_{ctx_, discovery_.peers, changes_, reserve_, health_, forwarder_};
   Router router_{ctx_,   discovery_.claim, level_check_,  proposer_,
                  reads_, forwarder_,       leader_check_, verbs()};

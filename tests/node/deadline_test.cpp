@@ -44,6 +44,22 @@ TEST_CASE("a node whose state is slow is not ready, and says why") {
   CHECK(toString(cluster.wait(cluster.control(leader, "health", "{}"))) == toString(Code::kOk));
 }
 
+TEST_CASE("a restarted node is ready only when it has applied what it missed") {
+  SimCluster cluster(74);
+  REQUIRE(cluster.form(3));
+  const size_t leader = *cluster.leader(), late = (leader + 1) % 3;
+  cluster.crash(late);
+  REQUIRE(cluster.wait(cluster.put(leader, "k", "v")) == Code::kOk);
+  cluster[late].start();
+  stall_state(cluster, late, 1'500'000);
+  cluster.run_for(kSecond);
+  ControlCallPtr health = cluster.control(late, "health", "{}");
+  CHECK(toString(cluster.wait(health)) == toString(Code::kUnreachable));
+  CHECK(json_of(health)["checks"]["catchup"]["ok"] == false);
+  cluster.run_for(5 * kSecond);
+  CHECK(toString(cluster.wait(cluster.control(late, "health", "{}"))) == toString(Code::kOk));
+}
+
 TEST_CASE("a request for the keys of a lease waits until its deadline") {
   SimCluster cluster(73);
   REQUIRE(cluster.form(1));

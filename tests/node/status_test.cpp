@@ -13,7 +13,8 @@ struct StatusFixture : PartFixture {
   Formation formation{ctx, peers, dialer, view, {}, nullptr};
   ForeignClaim claim{ctx};
   LocalReplicas replicas{ctx};
-  Health health{ctx, peers, formation, claim, reserve, replicas};
+  Reads reads{ctx};
+  Health health{ctx, peers, formation, claim, reserve, replicas, reads};
   MembershipManager manager;
   HostFeeder feeder{ctx, forwarder};
   MemberChanges changes{ctx, peers, dialer, manager, forwarder, feeder};

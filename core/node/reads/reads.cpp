@@ -58,6 +58,12 @@ uint64_t Reads::state_age_ms() const {
   return staleness_ms(now_ms).value_or(now_ms - freshness_.start_ms());
 }
 
+// A token proves it, but takes two heartbeats.  The commit index of an append is there at once.
+bool Reads::has_caught_up() const {
+  return freshness_.fresh_ms() != 0 || ctx_.leads() ||
+         (first_commit_ && ctx_.applied().index >= *first_commit_);
+}
+
 void Reads::request_index() {
   if (!table_.has_unasked() || !ctx_.raft().leader()) return;
   uint64_t token = ++last_token_;
@@ -76,6 +82,9 @@ void Reads::on_sending(raft::Message* message) const {
 }
 
 void Reads::on_received(const raft::Message& message) {
+  if (!first_commit_ && message.type == raft::MessageType::kAppend &&
+      message.term >= ctx_.raft().term())
+    first_commit_ = message.commit;
   if (message.type == raft::MessageType::kHeartbeat)
     freshness_.on_heartbeat_token(message.token, message.match, ctx_.now_ms());
 }

@@ -41,6 +41,8 @@ class Reads {
   uint64_t lease_until_ms() const { return lease_.until_ms(); }
   // The age that stale reads are checked against.  While it is unknown, the time since the start.
   uint64_t state_age_ms() const;
+  // Returns true if this node leads, or has applied all that was committed when it started.
+  bool has_caught_up() const;
 
  private:
   void add_stale(ReadPtr read);
@@ -53,6 +55,7 @@ class Reads {
   uint64_t last_token_;  // of read index requests
   LeadershipClock lease_;
   Freshness freshness_;
+  std::optional<raft::Index> first_commit_;  // of the first append from a leader
 };
 
 }  // namespace kvstore::node

@@ -67,6 +67,8 @@ void Health::check(ControlPtr control) const {
   if (!ctx_.is_host_only())
     report("leader", has_leader ? "" : "no leader is known",
            leader != nullptr ? leader->name : "known");
+  const bool is_behind = has_leader && !ctx_.is_host_only() && !reads_.has_caught_up();
+  report("catchup", is_behind ? "this node has started, and is catching up with the leader" : "");
   report("serving", ctx_.draining() ? "shutting down" : "");
 
   bool ok = true;

@@ -9,6 +9,7 @@
 #include "node/members/foreign_claim.hpp"
 #include "node/members/formation.hpp"
 #include "node/members/peer_directory.hpp"
+#include "node/reads/reads.hpp"
 #include "node/requests/disk_reserve.hpp"
 #include "node/status/apply_delay.hpp"
 
@@ -17,13 +18,15 @@ namespace kvstore::node {
 class Health {
  public:
   Health(const Context& ctx, const PeerDirectory& peers, const Formation& formation,
-         const ForeignClaim& claim, const DiskReserve& reserve, const LocalReplicas& replicas)
+         const ForeignClaim& claim, const DiskReserve& reserve, const LocalReplicas& replicas,
+         const Reads& reads)
       : ctx_(ctx),
         peers_(peers),
         formation_(formation),
         claim_(claim),
         reserve_(reserve),
-        replicas_(replicas) {}
+        replicas_(replicas),
+        reads_(reads) {}
 
   // The verb health.
   void check(ControlPtr control) const;
@@ -48,6 +51,7 @@ class Health {
   const ForeignClaim& claim_;
   const DiskReserve& reserve_;
   const LocalReplicas& replicas_;
+  const Reads& reads_;
 
   ApplyDelay apply_delay_;
   std::string no_leader_;  // the reason at the last tick, and when it last changed

@@ -59,6 +59,7 @@ export default {
     space: "Disk full", disk: "Slow disk", storage: "Storage failed", certificate: "Certificate",
     cluster: "Wrong cluster", bootstrap: "Waiting", membership: "Not a member",
     replication: "No quorum", leader: "No leader", serving: "Stopping", keyspaces: "Keyspace",
+    catchup: "Catching up",
   },
   causes: {
     silent: "does not respond.",
@@ -81,6 +82,7 @@ export default {
     membership: "Add this node in the console of a member.",
     replication: "Start the missing voters, and check the network between them.",
     leader: "Wait for the election. If it fails, check the other voters.",
+    catchup: "Wait before you restart another member.",
     serving: "Use another member until this one has restarted.",
   },
 

@@ -56,7 +56,7 @@ export default {
     silent: "无响应", behind: "追赶中", pending: "未加入", reverted: "数据丢失",
     space: "磁盘已满", disk: "磁盘缓慢", storage: "存储故障", certificate: "证书", keyspaces: "键空间",
     cluster: "集群不符", bootstrap: "等待中", membership: "非成员",
-    replication: "不足法定人数", leader: "无领导者", serving: "停止中",
+    replication: "不足法定人数", leader: "无领导者", serving: "停止中", catchup: "追赶中",
   },
   causes: {
     silent: "无响应。",
@@ -79,6 +79,7 @@ export default {
     membership: "请在现有成员的控制台中添加此节点。",
     replication: "请启动缺失的投票成员，并检查成员间的网络。",
     leader: "请等待选举。若未成功，请检查其他投票成员。",
+    catchup: "请等它追上之后再重启其他成员。",
     serving: "此节点重启之前，请使用其他成员。",
   },
 
