@@ -198,6 +198,7 @@ std::string StatusReport::status_json(const Inquiry& inquiry) const {
   out["applied_index"] = ctx_.raft().applied_index().value;
   out["first_index"] = ctx_.raft().log().first_index().value;
   out["last_index"] = ctx_.raft().log().last().index.value;
+  out["last_term"] = ctx_.raft().log().last().term.value;
   out["revision"] = ctx_.applied().revision;
   out["compacted_revision"] = ctx_.applied().compacted_revision;
   out["db_bytes"] = state_bytes_;
