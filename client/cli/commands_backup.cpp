@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cctype>
+#include <fstream>
 
 #include <fmt/format.h>
 
@@ -64,6 +65,20 @@ Json catalog_document(const backup::Catalog& catalog) {
                               {"bytes", file.bytes}});
   }
   return out;
+}
+
+// Kubernetes keeps 4 KiB of a container's termination message.
+Status write_periods(const backup::Contents& contents, const std::string& path) {
+  constexpr ptrdiff_t kPeriodsMax = 25;
+  if (contents.clusters.size() != 1)
+    return invalid("the location has several clusters, so --periods-file needs --cluster");
+  Json periods = catalog_document(contents.clusters.front())["periods"];
+  if (std::ssize(periods) > kPeriodsMax)
+    periods.erase(periods.begin(), periods.end() - kPeriodsMax);
+  return std::ofstream(path) << periods.dump() << '\n'
+                             << std::flush
+             ? Status()
+             : backup::file_error(path);
 }
 
 void print_catalog(const backup::Catalog& catalog, Io& io) {
@@ -153,6 +168,9 @@ int run_backup_list(const Options& options, client::Client&, Io& io) {
                 {client::ErrorKind::kNotFound, "not_found", contents.status().message()});
   }
   if (!contents) return fail_locally(options, io, contents.status().message());
+  const std::string& file = options.backup.periods_file;
+  if (Status s = file.empty() ? Status() : write_periods(*contents, file); !s.ok())
+    return fail_locally(options, io, s.message());
   if (options.format == Format::kJson) {
     Json clusters = Json::array();
     for (const backup::Catalog& catalog : contents->clusters)
@@ -320,6 +338,9 @@ void add_backup_commands(CLI::App& app, Options& options) {
   add_backup_run_command(group, options);
   CLI::App& list = add_command(group, options, "list", run_backup_list,
                                "Show the moments that can be restored (offline)");
+  list.add_option("--periods-file", options.backup.periods_file,
+                  "Also write the latest 25 periods to this file, as JSON")
+      ->type_name("FILE");
   CLI::App& prune =
       add_command(group, options, "prune", run_backup_prune, "Remove old backups (offline)");
   for (CLI::App* command : {&list, &prune}) {

@@ -68,6 +68,8 @@ void add_program_options(CLI::App& app, Options& options) {
   add_duration(app, "--timeout", options.timeout, 1ms, 1h,
                "Timeout including retries, such as 500ms, 2s or 1m")
       ->default_str("5s");
+  app.add_flag("--wait-for-server", options.wait_for_server,
+               "If no server accepts a connection, keep trying until the timeout");
 }
 
 // load_credentials() reads the variables of the credentials, because a flag overrides all of them.
@@ -158,7 +160,8 @@ client::ClientOptions Options::client_options() const {
           .password = security.password,
           .keyspace = keyspace,
           .read_from = read_from,
-          .zone = zone};
+          .zone = zone,
+          .wait_for_server = wait_for_server};
 }
 
 std::string Options::title() const {

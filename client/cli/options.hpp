@@ -62,6 +62,7 @@ struct BackupOptions {
   std::string destination;
   std::string keep;  // empty: run does not prune
   bool dry_run = false;
+  std::string periods_file;  // of list; empty: none
   // Options of run.
   std::string name = "default";
   std::string metrics_address;  // empty: none
@@ -111,6 +112,7 @@ struct Options {
   client::ReadFrom read_from = client::ReadFrom::kAny;
   std::string zone;
   std::chrono::milliseconds timeout{5000};
+  bool wait_for_server = false;
   Protocol protocol = Protocol::kHttp;
   Format format = Format::kTable;
   SecurityOptions security;

@@ -70,7 +70,8 @@ Caller::Caller(std::vector<Endpoint> servers, SharedState shared, const ClientOp
     : shared_(std::move(shared)),
       connections_(transport_of(options), std::move(servers), shared_),
       timeout_(options.timeout),
-      repeat_unknown_writes_(options.repeat_unknown_writes) {}
+      repeat_unknown_writes_(options.repeat_unknown_writes),
+      waits_for_server_(options.wait_for_server) {}
 
 Result<Response> Caller::run(const Call& call) {
   Progress progress;
@@ -144,7 +145,7 @@ Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
           ErrorKind::kUnreachable, "wrong_cluster",
           "no server of cluster " + shared_.cluster->id() + " reachable: " + join(progress.notes)};
     }
-    if (!progress.any_connected) {
+    if (!progress.any_connected && !waits_for_server_) {
       return Error{ErrorKind::kUnreachable, "unreachable",
                    "no server reachable: " + join(progress.notes)};
     }

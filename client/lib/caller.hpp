@@ -70,6 +70,7 @@ class Caller {
   ConnectionList connections_;
   std::chrono::milliseconds timeout_;
   bool repeat_unknown_writes_;
+  bool waits_for_server_;
   CallLimits limits_;
   uint64_t newest_revision_ = 1;  // highest seen in any response; an empty store counts as 1
   size_t current_ = 0;            // index of the server to try next

@@ -73,6 +73,8 @@ struct ClientOptions {
   // With kNearest, background threads measure `servers` at the first read, and at most every 30 s.
   ReadFrom read_from = ReadFrom::kAny;
   std::string zone{};  // where this client runs, for kNearest; empty: unknown
+  // If true, a call keeps trying until its timeout even if no server accepts a connection.
+  bool wait_for_server = false;
 };
 
 // Response metadata.
