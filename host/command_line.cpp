@@ -52,6 +52,8 @@ constexpr Flag kFlags[] = {
      "Append log lines to this file (default: stderr)"},
     {"--plugin-dir", "KVSTORE_PLUGIN_DIR", "plugin_dir", "DIR",
      "Plugin directory (default ../lib/kvstore/plugins, relative to the executable)"},
+    {"--salvage", "KVSTORE_SALVAGE", nullptr, "FILE",
+     "Save the keyspace default of this stopped node, with all writes in its log, then exit"},
 };
 
 constexpr Flag kBootstrap = {
@@ -62,13 +64,19 @@ constexpr Flag kHoldLevel = {"--hold-feature-level", "KVSTORE_HOLD_FEATURE_LEVEL
                              "hold_feature_level", nullptr,
                              "Do not raise the cluster's feature level automatically, so that an "
                              "upgrade can be rolled back"};
+constexpr Flag kWatchConfig = {"--watch-config", "KVSTORE_WATCH_CONFIG", nullptr, nullptr,
+                               "Reload the configuration file whenever it changes"};
+constexpr Flag kDetailedExit = {"--detailed-exit-code", "KVSTORE_DETAILED_EXIT_CODE", nullptr,
+                                nullptr,
+                                "Exit with 3 instead of 1 if the data directory is damaged"};
 constexpr Flag kCheckConfig = {"--check-config", "KVSTORE_CHECK_CONFIG", nullptr, nullptr,
                                "Check configuration and plugins, then exit"};
 constexpr Flag kPrintConfig = {"--print-config", "KVSTORE_PRINT_CONFIG", nullptr, nullptr,
                                "Print the effective configuration, then exit"};
 constexpr Flag kListPlugins = {"--list-plugins", "KVSTORE_LIST_PLUGINS", nullptr, nullptr,
                                "List the plugins in the plugin directory, then exit"};
-constexpr Flag kSwitches[] = {kBootstrap, kHoldLevel, kCheckConfig, kPrintConfig, kListPlugins};
+constexpr Flag kSwitches[] = {kBootstrap,   kHoldLevel,   kWatchConfig, kDetailedExit,
+                              kCheckConfig, kPrintConfig, kListPlugins};
 
 enum class Origin { kEnvironment, kFlag };
 
@@ -250,19 +258,44 @@ Status apply_flags(const Settings& settings, Origin origin, ConfigBuilder* build
   return Status();
 }
 
+Result<bool> is_on(const Settings& settings, const Flag& option) {
+  const auto setting = settings.find(option);
+  return setting ? parse_boolean(*setting) : false;
+}
+
 // Returns the requested action.  If several are requested, the first one listed below wins.
 Result<Action> chosen_action(const Settings& settings) {
   const std::pair<Flag, Action> actions[] = {{kListPlugins, Action::kListPlugins},
                                              {kPrintConfig, Action::kPrintConfig},
                                              {kCheckConfig, Action::kCheckConfig}};
   for (const auto& [s, action] : actions) {
-    const auto setting = settings.find(s);
-    if (!setting) continue;
-    Result<bool> on = parse_boolean(*setting);
+    Result<bool> on = is_on(settings, s);
     if (!on) return on.status();
     if (*on) return action;
   }
-  return Action::kRun;
+  return settings.find(flag("--salvage")) ? Action::kSalvage : Action::kRun;
+}
+
+// Reads the flags that are not keys of the configuration.
+Status read_process_flags(const Settings& settings, CommandLine* out) {
+  const Result<bool> watches = is_on(settings, kWatchConfig),
+                     is_detailed = is_on(settings, kDetailedExit);
+  if (!watches || !is_detailed) return (watches ? is_detailed : watches).status();
+  out->has_detailed_exit_code = *is_detailed;
+  const auto read_path = [&](const char* name, std::string* path) {
+    const auto given = settings.find(flag(name));
+    if (!given || given->value.empty()) return invalid(std::string(name) + " needs a file");
+    const Result<std::string> resolved = resolve_path(given->value, &out->config.warnings);
+    if (resolved) *path = *resolved;
+    return resolved.status();
+  };
+  if (out->action == Action::kSalvage) return read_path("--salvage", &out->salvage_file);
+  if (!*watches) return Status();
+  std::error_code ignored;
+  if (read_path("--config", &out->watched_file).ok() &&
+      std::filesystem::is_regular_file(out->watched_file, ignored))
+    return Status();
+  return invalid("--watch-config needs --config with a regular file");
 }
 
 Result<CommandLine> build(const Settings& settings, const std::string& program_dir) {
@@ -275,6 +308,7 @@ Result<CommandLine> build(const Settings& settings, const std::string& program_d
   if (auto file = settings.find(flag("--config"))) {
     Status status = builder.add_file(file->value);
     if (!status.ok()) return Status(status.code(), file->source + ": " + status.message());
+    out.config_text = builder.file_text();
     out.config_prefix = file->source + ": " + file->value + ": ";
   }
   for (const Origin origin : {Origin::kEnvironment, Origin::kFlag}) {
@@ -289,6 +323,7 @@ Result<CommandLine> build(const Settings& settings, const std::string& program_d
   Result<Config> config = builder.finish(program_dir);
   if (!config) return config.status();
   out.config = *config;
+  if (Status status = read_process_flags(settings, &out); !status.ok()) return status;
   for (const Setting& one : settings.assignments()) {
     if (one.origin == Origin::kFlag)
       out.flag_keys.push_back(one.value.substr(0, one.value.find('=')));

@@ -16,6 +16,7 @@ enum class Action {
   kCheckConfig,  // the configuration is valid; load the plugins, then exit
   kPrintConfig,
   kListPlugins,
+  kSalvage,
   kExit  // print `output` (help or version) and exit
 };
 
@@ -26,10 +27,16 @@ struct CommandLine {
   // Prefix for errors found while loading plugins: "--config: PATH: ".  Empty if there is no file.
   std::string config_prefix;
   std::vector<std::string> flag_keys{};  // the dotted paths of --set
+  std::string watched_file{};            // the configuration file, with --watch-config
+  std::string config_text{};             // its content when it was parsed
+  std::string salvage_file{};            // for kSalvage
+  bool has_detailed_exit_code = false;
 };
 
 // Exit code for a usage or configuration error.
 inline constexpr int kExitUsage = 2;
+// With --detailed-exit-code: the data directory is damaged, so a restart cannot help.
+inline constexpr int kExitDamaged = 3;
 
 // Reads an environment variable; nullptr when it is not set.
 using Environment = std::function<const char*(const char*)>;

@@ -350,6 +350,7 @@ Status ConfigBuilder::add_file(const std::string& name) {
   text.resize(static_cast<size_t>(in.gcount()));
   if (text.size() > kConfigBytesMax)
     return bad(path, "has more than " + std::to_string(kConfigBytesMax) + " bytes");
+  file_text_ = text;
   return add_text(path, text);
 }
 

@@ -174,6 +174,7 @@ class ConfigBuilder {
 
   // Adds a JSON file.  Returns kNotFound or kIo if it cannot be read.
   Status add_file(const std::string& path);
+  const std::string& file_text() const { return file_text_; }
   Status add_text(const std::string& source, std::string_view json);
   // Sets the key at a dotted path such as "raft.heartbeat_ms" or "apis.0.listen".  `value` is
   // parsed as JSON; if that fails, it is treated as a string.  Keys of the gRPC API that finish()
@@ -195,6 +196,7 @@ class ConfigBuilder {
  private:
   struct Document;
   Document* document_;
+  std::string file_text_;
 };
 
 // Returns the complete configuration as indented JSON, as printed by --print-config.

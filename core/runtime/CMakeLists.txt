@@ -19,7 +19,7 @@ kvs_library(kvstore_runtime
           replica/apply_thread.cpp replica/backup_finder.cpp replica/key_counts.cpp replica/log_thread.cpp
           replica/log_writer.cpp replica/node_metrics.cpp
           replica/raft_loop.cpp replica/raft_thread.cpp replica/recovery.cpp replica/replica.cpp replica/snapshot_streams.cpp
-          replica/state_hasher.cpp replica/state_migration.cpp replica/storage_limits.cpp
+          replica/snapshot_export.cpp replica/state_hasher.cpp replica/state_migration.cpp replica/storage_limits.cpp
           replica/store_opener.cpp replica/stored_log.cpp replica/watch_service.cpp thread_pool.cpp
   LINK kvstore_credentials kvstore_node kvstore_plugin kvstore_abi)
 target_link_libraries(kvstore_runtime PRIVATE Boost::headers nlohmann_json::nlohmann_json Threads::Threads)

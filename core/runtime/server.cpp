@@ -18,6 +18,7 @@
 #include "runtime/listen_check.hpp"
 #include "runtime/node_info.hpp"
 #include "runtime/replica/replica.hpp"
+#include "runtime/replica/snapshot_export.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
@@ -437,6 +438,23 @@ void Server::set_policies(const HistoryLimits& history, const MembershipPolicy& 
     impl->restart_options->node.history = history;
     impl->restart_options->node.membership = membership;
   });
+}
+
+Status Server::read_snapshot(const std::function<Status(std::string_view)>& sink) {
+  if (impl_->failed) return {impl_->damaged ? Code::kCorrupt : Code::kIo, "the node has failed"};
+  if (impl_->replica.engine()->is_host_only())
+    return invalid("this node is host-only, and has no replica of the keyspace 'default'");
+  const auto view = impl_->replica.engine()->parts().state->open_view();
+  if (!view) return view.status();
+  std::optional<wire::SnapshotFrames> frames;
+  Result<std::string> piece =
+      begin_snapshot_file(view->get(), impl_->identity, impl_->clock.wall_ms(), &frames);
+  if (!piece) return piece.status();
+  for (;; piece->clear()) {
+    const Result<bool> has_more = frames->next(&*piece);
+    const Status status = has_more ? sink(*piece) : has_more.status();
+    if (!status.ok() || !*has_more) return status;
+  }
 }
 
 void Server::control(ControlPtr control) {

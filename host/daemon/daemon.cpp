@@ -27,7 +27,9 @@
 #include "base/commit.hpp"
 #include "base/log.hpp"
 #include "host/command_line.hpp"
+#include "host/daemon/config_watcher.hpp"
 #include "host/daemon/notify.hpp"
+#include "host/daemon/salvage.hpp"
 #include "host/daemon/secrets.hpp"
 #include "host/daemon/server_options.hpp"
 #include "host/loader.hpp"
@@ -57,6 +59,10 @@ int report_error(const std::string& message, int exit_code) {
                  message.c_str());
   }
   return exit_code;
+}
+
+int exit_code_of(const Status& failure, const CommandLine& line) {
+  return failure.code() == Code::kCorrupt && line.has_detailed_exit_code ? kExitDamaged : 1;
 }
 
 // The log, for signal handlers and the watchdog.
@@ -181,17 +187,17 @@ bool needs_restart(const std::string& key) {
 }
 
 // Reads the configuration again and applies the keys that need no restart.
-void reload(const std::vector<std::string>& arguments, const Config& running, LogOutput* log,
-            KeySources* key_sources, node::runtime::Server* server) {
+void reload(const char* cause, const std::vector<std::string>& arguments, const Config& running,
+            LogOutput* log, KeySources* key_sources, node::runtime::Server* server) {
   Result<CommandLine> line = read_command_line(arguments);
   Status status = line.status();
   if (status.ok()) status = log->open(line->config.log_file);
   if (!status.ok()) {
-    KVS_LOG(kError, "config", "SIGHUP: keeping the current configuration: {}", status.message());
+    KVS_LOG(kError, "config", "{}: keeping the current configuration: {}", cause, status.message());
     return;
   }
   log->set_levels(parse_log_levels(line->config.log_level).value());  // already validated
-  reload_master_keys(line->config.encryption, key_sources, server);
+  reload_master_keys(cause, line->config.encryption, key_sources, server);
   server->set_policies(history_limits(line->config.history),
                        membership_policy(line->config.membership));
   std::string restart;
@@ -199,10 +205,10 @@ void reload(const std::vector<std::string>& arguments, const Config& running, Lo
     if (needs_restart(key)) restart += (restart.empty() ? "" : ", ") + key;
   }
   if (restart.empty()) {
-    KVS_LOG(kInfo, "config", "SIGHUP: reloaded the configuration; no change needs a restart");
+    KVS_LOG(kInfo, "config", "{}: reloaded the configuration; no change needs a restart", cause);
   } else {
-    KVS_LOG(kWarn, "config", "SIGHUP: reloaded the configuration; changes that need a restart: {}",
-            restart);
+    KVS_LOG(kWarn, "config", "{}: reloaded the configuration; changes that need a restart: {}",
+            cause, restart);
   }
 }
 
@@ -285,12 +291,12 @@ Status start_server(node::runtime::Server* server, const Notifier& notifier) {
 }
 
 // Serves until a signal or a fatal error.
-int serve(node::runtime::ServerOptions options, tls::Service* tls,
-          const std::function<void(node::runtime::Server*)>& reload) {
+int serve(const CommandLine& line, node::runtime::ServerOptions options, tls::Service* tls,
+          const std::function<void(const char* cause, node::runtime::Server*)>& reload) {
   boost::asio::io_context loop(1);
-  std::atomic<bool> failed{false};
-  options.on_fatal = [&](const Status&) {
-    failed = true;
+  std::atomic<int> exit_code{0};
+  options.on_fatal = [&](const Status& why) {
+    exit_code = exit_code_of(why, line);
     boost::asio::post(loop, [&] { loop.stop(); });
   };
   // Set up signal handling before the server starts any threads.
@@ -309,8 +315,7 @@ int serve(node::runtime::ServerOptions options, tls::Service* tls,
     notifier.send("STATUS=restoring a backup");
     const Status restarted = server.restart();
     if (restarted.ok()) return;
-    failed = true;
-    report_error(restarted.message(), 1);
+    exit_code = report_error(restarted.message(), exit_code_of(restarted, line));
     loop.stop();
   };
   wait_for_signals(&signals, &loop, [&] {
@@ -318,12 +323,14 @@ int serve(node::runtime::ServerOptions options, tls::Service* tls,
     const auto now = std::chrono::steady_clock::now().time_since_epoch();
     notifier.send("RELOADING=1\nMONOTONIC_USEC=" +
                   std::to_string(now / std::chrono::microseconds(1)));
-    reload(&server);
+    reload("SIGHUP", &server);
     notifier.send("READY=1");
   });
+  ConfigWatcher watcher(&loop, line.watched_file, line.config_text,
+                        [&] { reload("the file changed", &server); });
   if (Status s = start_server(&server, notifier); !s.ok()) {
     stop_with_timeout(&server);
-    return report_error(s.message(), 1);
+    return report_error(s.message(), exit_code_of(s, line));
   }
   for (const auto& [name, address] : server.api_addresses()) {
     KVS_LOG(kInfo, "server", "ready api={} address={} raft={}", name, address,
@@ -337,7 +344,7 @@ int serve(node::runtime::ServerOptions options, tls::Service* tls,
   stop_with_timeout(&server);
   KVS_LOG(kInfo, "server", "stopped");
   notifier.send("STATUS=stopped");
-  return failed ? 1 : 0;
+  return exit_code;
 }
 
 // Returns the name of the plugin in plugin_dir with the given id, or `otherwise` if there is none.
@@ -395,8 +402,8 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
     return report_error(line.config_prefix + s.message(), kExitUsage);
   }
   if (line.action == Action::kPrintConfig) return print_config(config, loader);
-  const bool serves = line.action == Action::kRun;
-  Status status = serves ? fit_to_limits(&config, loader) : Status();
+  const bool opens_data = line.action == Action::kRun || line.action == Action::kSalvage;
+  Status status = opens_data ? fit_to_limits(&config, loader) : Status();
   if (!status.ok()) return report_error(line.config_prefix + status.message(), kExitUsage);
   if (Status s = tls->load(); !s.ok()) return report_error(s.message(), kExitUsage);
   auto options = make_server_options(config, loader, services, metrics, KVS_VERSION);
@@ -407,7 +414,13 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
   options->master_keys = std::move(*keys);
   warn_about_variables(environ, &config);
   for (const std::string& warning : config.warnings) KVS_LOG(kWarn, "config", "{}", warning);
-  if (!serves) {
+  if (line.action == Action::kSalvage) {
+    status = salvage(std::move(*options), line.salvage_file);
+    if (!status.ok()) return report_error(status.message(), exit_code_of(status, line));
+    std::printf("saved %s\n", line.salvage_file.c_str());
+    return 0;
+  }
+  if (!opens_data) {
     std::printf("the configuration is valid\n");
     return 0;
   }
@@ -416,11 +429,12 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
     if (Status s = audit.start(); !s.ok()) return report_error(s.message(), 1);
     options->audit = &audit;
   }
-  return serve(std::move(*options), tls, [&](node::runtime::Server* server) {
-    tls->refresh(std::time(nullptr), /*requested=*/true);
-    audit.reopen();
-    reload(arguments, line.config, log, &key_sources, server);
-  });
+  return serve(line, std::move(*options), tls,
+               [&](const char* cause, node::runtime::Server* server) {
+                 tls->refresh(std::time(nullptr), /*requested=*/true);
+                 audit.reopen();
+                 reload(cause, arguments, line.config, log, &key_sources, server);
+               });
 }
 
 int run(const CommandLine& line, const std::vector<std::string>& arguments) {
@@ -430,9 +444,9 @@ int run(const CommandLine& line, const std::vector<std::string>& arguments) {
   // Commands that only print information should not emit routine log lines.
   if (line.action != Action::kRun) levels = parse_log_levels("warn");
   LogOutput log(std::move(*levels), config.node_id);
+  umask(077);
   if (line.action == Action::kRun) {
     signal(SIGHUP, SIG_IGN);  // until serve() handles it
-    umask(077);
     if (Status s = log.open(config.log_file); !s.ok()) return report_error(s.message(), 1);
   }
   set_log_sink(&log);

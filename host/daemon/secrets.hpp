@@ -12,7 +12,7 @@ Result<node::runtime::MasterKeys> load_master_keys(const EncryptionConfig& confi
                                                    KeySources* sources);
 
 // Reads the master keys again and applies them to the running server.  Logs a failure.
-void reload_master_keys(EncryptionConfig config, KeySources* sources,
+void reload_master_keys(const char* cause, EncryptionConfig config, KeySources* sources,
                         node::runtime::Server* server);
 
 // Keeps the memory of this process out of core dumps.  Logs a failure.

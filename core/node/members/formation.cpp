@@ -62,10 +62,13 @@ void Formation::tick(uint64_t now_ms) {
         "it with 'kvstore-client member add {0} {1}' on a member",
         ctx_.identity().name, ctx_.identity().raft_address);
   } else {
-    no_cluster_ += fmt::format(
-        ": add it with 'kvstore-client member add {} {}' on a member, or start it with --bootstrap "
-        "to create one",
-        ctx_.identity().name, ctx_.identity().raft_address);
+    no_cluster_ +=
+        fmt::format(": add it with 'kvstore-client member add {} {}' on a member{}",
+                    ctx_.identity().name, ctx_.identity().raft_address,
+                    // With peers, a cluster probably exists, and a second one must not replace it.
+                    ctx_.options().peers.empty()
+                        ? ", or start it with --bootstrap to create one"
+                        : ". If the cluster has lost its quorum, follow docs/disaster-recovery.md");
   }
   std::vector<std::string> silent;
   for (const std::string& address : ctx_.options().peers) {

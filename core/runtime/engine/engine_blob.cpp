@@ -4,11 +4,11 @@
 #include <utility>
 
 #include "kv/read/reader.hpp"
-#include "node/outgoing_snapshot.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
 #include "runtime/engine/engine.hpp"
 #include "runtime/engine/engine_convert.hpp"
+#include "runtime/replica/snapshot_export.hpp"
 
 // Streams a view as a snapshot file. The first read opens the view on the caller's thread, because
 // opening may block on the disk. The view includes everything applied before blob_open().
@@ -52,17 +52,6 @@ void end(kvs_blob* b, Status why) {
   b->delivered = 0;
 }
 
-// The holder of the session secret could log in to the running cluster as any user.
-Status omit_session_secret(kv::View* view, wire::SnapshotFrames* frames) {
-  Result<std::string> value = std::string();
-  const Status found = view->get(kv::kTableSystem, kv::auth::kSettingsKey, [&](Bytes stored) {
-    value = kv::auth::with_session_secret(stored, "");
-  });
-  if (!found.ok()) return found.code() == Code::kNotFound ? Status() : found;
-  if (value) frames->replace_record(kv::auth::kSettingsKey, *value);
-  return value.status();
-}
-
 Status begin(kvs_blob* b) {
   Gate& gate = b->engine->gate();
   if (const std::optional<CallCopy> call = std::exchange(b->pending, std::nullopt)) {
@@ -73,21 +62,18 @@ Status begin(kvs_blob* b) {
   if (!node) return {Code::kUnreachable, "this node has not started yet"};
   Result<std::unique_ptr<kv::View>> view = parts.state->open_view();
   if (!view) return view.status();
-  Result<kv::AppliedMark> mark = (*view)->applied();
-  if (!mark) return mark.status();
   Result<kv::Revisions> revisions = kv::read_revisions(**view);
   if (!revisions) return revisions.status();
   if (Status s = gate.recheck(view->get(), revisions->current, &b->verdict, kSnapshotAccess);
       !s.ok())
     return s;
-  Result<wire::SnapshotFileHeader> header =
-      file_header(*mark, *revisions, node->identity, parts.clock->wall_ms());
-  if (!header) return header.status();
-  b->piece = wire::encode_snapshot_file_header(*header);
-  b->audit.finish(revisions->current);
   b->view = std::move(*view);
-  b->frames.emplace(b->view.get(), wire::snapshot_file_chain(b->piece));
-  return omit_session_secret(b->view.get(), &*b->frames);
+  Result<std::string> header =
+      begin_snapshot_file(b->view.get(), node->identity, parts.clock->wall_ms(), &b->frames);
+  if (!header) return header.status();
+  b->piece = std::move(*header);
+  b->audit.finish(revisions->current);
+  return Status();
 }
 
 // Whether the blob may still be read.

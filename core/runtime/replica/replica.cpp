@@ -100,8 +100,8 @@ Status Replica::recover_node(Start* start, bool salvages) {
     const bool is_first = start->options.group == 0;  // its mark covers the others
     if (Status s = is_first ? mark_salvaged(options_.data_dir) : Status(); !s.ok()) return s;
     const raft::LogId last = restored->log.last();
-    KVS_LOG(kWarn, "server", "salvaging the log up to term={} index={}: this node can never rejoin",
-            last.term.value, last.index.value);
+    KVS_LOG(kWarn, "server", "salvaging the log up to term={} index={}: {} can never rejoin",
+            last.term.value, last.index.value, options_.data_dir);
     restored->hard_state.commit = last.index;
   }
   known_commit_ = restored->hard_state.commit;

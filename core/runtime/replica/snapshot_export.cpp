@@ -1,0 +1,37 @@
+#include "runtime/replica/snapshot_export.hpp"
+
+#include "kv/auth/records.hpp"
+#include "kv/read/reader.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+// The holder of the session secret could log in to the running cluster as any user.
+Status omit_session_secret(kv::View* view, wire::SnapshotFrames* frames) {
+  Result<std::string> value = std::string();
+  const Status found = view->get(kv::kTableSystem, kv::auth::kSettingsKey, [&](Bytes stored) {
+    value = kv::auth::with_session_secret(stored, "");
+  });
+  if (!found.ok()) return found.code() == Code::kNotFound ? Status() : found;
+  if (value) frames->replace_record(kv::auth::kSettingsKey, *value);
+  return value.status();
+}
+
+}  // namespace
+
+Result<std::string> begin_snapshot_file(kv::View* view, const Identity& node, uint64_t wall_ms,
+                                        std::optional<wire::SnapshotFrames>* frames) {
+  const Result<kv::AppliedMark> mark = view->applied();
+  if (!mark) return mark.status();
+  const Result<kv::Revisions> revisions = kv::read_revisions(*view);
+  if (!revisions) return revisions.status();
+  const Result<wire::SnapshotFileHeader> header = file_header(*mark, *revisions, node, wall_ms);
+  if (!header) return header.status();
+  std::string encoded = wire::encode_snapshot_file_header(*header);
+  const Status omitted =
+      omit_session_secret(view, &frames->emplace(view, wire::snapshot_file_chain(encoded)));
+  if (!omitted.ok()) return omitted;
+  return encoded;
+}
+
+}  // namespace kvstore::node::runtime

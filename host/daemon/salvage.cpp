@@ -1,0 +1,126 @@
+#include "host/daemon/salvage.hpp"
+
+#include <cerrno>
+#include <filesystem>
+#include <fstream>
+#include <optional>
+
+#include <boost/algorithm/string/replace.hpp>
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "base/log.hpp"
+#include "runtime/data_dir/damage_mark.hpp"
+#include "runtime/data_dir/durable_file.hpp"
+#include "runtime/data_dir/identity_file.hpp"
+#include "seal/sealed_file.hpp"
+
+namespace kvstore::host {
+namespace {
+
+namespace fs = std::filesystem;
+namespace runtime = node::runtime;
+
+Status check_source(const std::string& data_dir, const fs::path& file) {
+  const auto identity = runtime::read_identity(data_dir);
+  if (!identity) return identity.status();
+  if (!*identity || (*identity)->cluster == runtime::IdentityFile().cluster)
+    return invalid(data_dir + " has no data of a cluster");
+  if (fs::exists(file)) return invalid(file.string() + " already exists");
+  if (*fs::relative(file, data_dir).begin() != "..")
+    return invalid(file.string() + " must be outside the data directory");
+  return runtime::check_not_damaged(data_dir, /*salvages=*/true);
+}
+
+// The copy must be writable even if the original is not.
+void copy_tree(const fs::path& from, const fs::path& to) {
+  if (!fs::is_directory(from)) {
+    fs::copy_file(from, to);
+    return fs::permissions(to, fs::perms::owner_write, fs::perm_options::add);
+  }
+  fs::create_directory(to);
+  for (const fs::directory_entry& entry : fs::directory_iterator(from))
+    copy_tree(entry, to / entry.path().filename());
+}
+
+Status copy_stopped_node(const fs::path& from, const fs::path& to) {
+  // DataDirLock would need write access.
+  const runtime::File lock(::open((from / "LOCK").c_str(), O_RDONLY | O_CLOEXEC));
+  if (lock.fd < 0 && errno != ENOENT) return runtime::io_error("cannot read", from / "LOCK");
+  if (lock.fd >= 0 && ::flock(lock.fd, LOCK_SH | LOCK_NB) != 0)
+    return {Code::kBusy, fmt::format("a node is using {}: stop it first", from.string())};
+  fs::create_directory(to);
+  for (const fs::directory_entry& entry : fs::directory_iterator(from)) {
+    const fs::path name = entry.path().filename();
+    if (name == "replicas") {
+      for (const fs::directory_entry& replica : fs::directory_iterator(entry))
+        KVS_LOG(kWarn, "server",
+                "the snapshot omits the keyspace {}: see docs/keyspaces.md to save it",
+                replica.path().stem().string());
+    } else if (name != "journal" && name != "ballast" && name != "lost+found") {
+      copy_tree(entry, to / name);
+    }
+  }
+  return runtime::write_durable_file(to, "SALVAGE", "");
+}
+
+Status write_snapshot(runtime::Server* server, const seal::KeyPtr& key, const fs::path& path) {
+  std::ofstream out(path, std::ios::binary);
+  std::optional<seal::FileWriter> encrypter;
+  if (key) encrypter.emplace(key);
+  const Status read = server->read_snapshot([&](Bytes piece) {
+    out << (encrypter ? encrypter->feed(piece) : piece);
+    return out ? Status() : runtime::io_error("cannot write", path);
+  });
+  if (!read.ok()) return read;
+  if (encrypter) out << encrypter->finish();
+  const runtime::File written(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  return out.flush() && ::fsync(written.fd) == 0 ? Status()
+                                                 : runtime::io_error("cannot write", path);
+}
+
+Status salvage_in(const fs::path& work, runtime::ServerOptions options, const fs::path& file) {
+  if (Status s = copy_stopped_node(options.data_dir, work / "data"); !s.ok()) return s;
+  const seal::KeyPtr key = options.master_keys.key;
+  const std::string copy = work / "data", original = std::exchange(options.data_dir, copy);
+  options.bind_address = "127.0.0.1:0";
+  options.advertise_address.clear();
+  options.apis.clear();
+  options.node.disk_reserve_bytes = 0;
+  runtime::Server server(std::move(options));
+  Status status = server.start();
+  if (status.ok()) status = write_snapshot(&server, key, work / "snapshot");
+  server.stop();
+  if (!status.ok()) {
+    // There may be no peers left to rebuild the node from.
+    const std::string why = boost::replace_all_copy(status.message(), runtime::rebuild_advice(copy),
+                                                    "try another node");
+    return {status.code(), boost::replace_all_copy(why, copy, original)};
+  }
+  fs::rename(work / "snapshot", file);
+  return runtime::make_durable_directory(file.parent_path());
+}
+
+}  // namespace
+
+Status salvage(runtime::ServerOptions options, const std::string& file) {
+  std::string work;
+  Status status;
+  try {
+    if (Status s = check_source(options.data_dir, fs::absolute(file)); !s.ok()) return s;
+    if (!fs::create_directory(file + ".work"))
+      return invalid(file +
+                     ".work already exists: delete it if an interrupted salvage has left it");
+    work = file + ".work";
+    status = salvage_in(work, std::move(options), fs::absolute(file));
+  } catch (const fs::filesystem_error& error) {
+    status = {Code::kIo, error.what()};
+  }
+  std::error_code ignored;
+  fs::remove_all(work, ignored);
+  return status;
+}
+
+}  // namespace kvstore::host
