@@ -147,8 +147,9 @@ void MirrorVerbs::propose(const JobPtr& job, size_t next) {
   proposal->done = Completion<ProposalOutcome>([this, job, next, is_step](ProposalOutcome&& out) {
     if (out.code != Code::kOk) return job->control->fail(out.status());
     if (next + 1 == job->commands.size()) {
-      const Result response(kv::StepResponse{!is_step || out.result.succeeded});
-      return job->control->finish(Code::kOk, {}, *response_text(response));
+      const kv::StepResponse response{!is_step || out.result.succeeded};
+      return job->control->finish(Code::kOk, {},
+                                  kv::document_text<nlohmann::ordered_json>(response));
     }
     post(job, [this, job, next] {
       propose(job, next + 1);
