@@ -89,11 +89,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
 class Store(http.server.ThreadingHTTPServer):
     """`remote` is a destination for the backup commands, and `folder` has its files."""
 
-    def __init__(self, root):
-        super().__init__(("127.0.0.1", 0), Handler)
+    def __init__(self, root, host="127.0.0.1"):
+        super().__init__((host, 0), Handler)
         root.mkdir()
         self.root, self.folder, self.lock, self.may_create_bucket = root, root / "kv", threading.Lock(), False
-        self.remote = (f"rclone::s3,provider=Other,endpoint='http://127.0.0.1:{self.server_port}',env_auth=false,"
+        self.remote = (f"rclone::s3,provider=Other,endpoint='http://{host}:{self.server_port}',env_auth=false,"
                        f"access_key_id=dummy,secret_access_key=dummy:{BUCKET}/kv")
         # Repeated requests would hide the faults.  The settings of the machine must not apply.
         self.env = {"RCLONE_LOW_LEVEL_RETRIES": "1", "RCLONE_CONFIG": "/dev/null", "AWS_CA_BUNDLE": ""}

@@ -1,0 +1,29 @@
+{{- if .Values.tls.issuerRef }}
+{{- $service := printf "%s.%s" .Release.Name .Release.Namespace }}
+{{- range list "kvstore.secret" "kvstore.rootSecret" }}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: {{ include . $ }}
+  {{- include "kvstore.metadata" $ | nindent 2 }}
+spec:
+  secretName: {{ include . $ }}
+  issuerRef: {{ toJson $.Values.tls.issuerRef }}
+  privateKey: {algorithm: ECDSA, rotationPolicy: Always}
+  subject: {organizations: [kvstore]}
+  {{- if eq . "kvstore.secret" }}
+  usages: [digital signature, client auth, server auth]
+  dnsNames:
+    - "*.{{ include "kvstore.domain" $ }}"
+    - {{ quote $.Release.Name }}
+    - {{ $service }}
+    - {{ $service }}.svc
+    - {{ $service }}.svc.{{ $.Values.clusterDomain }}
+    - localhost
+  {{- else }}
+  usages: [digital signature, client auth]
+  uris: ["spiffe://{{ $.Release.Name }}/kvstore/user/root"]
+  {{- end }}
+{{- end }}
+{{- end }}

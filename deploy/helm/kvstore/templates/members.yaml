@@ -1,0 +1,110 @@
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ quote .Release.Name }}
+  {{- include "kvstore.metadata" . | nindent 2 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "kvstore.voters" . | nindent 6 }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ quote .Release.Name }}
+  {{- include "kvstore.metadata" . | nindent 2 }}
+spec:
+  replicas: {{ .Values.replicas }}
+  serviceName: {{ .Release.Name }}-peers
+  podManagementPolicy: Parallel
+  updateStrategy: {type: RollingUpdate}
+  selector:
+    matchLabels: {{- include "kvstore.voters" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "kvstore.voters" . | nindent 8 }}
+    spec:
+      {{- include "kvstore.pod" . | nindent 6 }}
+      {{- if .Values.spread }}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {{- include "kvstore.voters" . | nindent 18 }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels: {{- include "kvstore.voters" . | nindent 20 }}
+      {{- end }}
+      containers:
+        - name: kvstore
+          image: {{ quote .Values.image }}
+          {{- include "kvstore.container" . | nindent 10 }}
+          command: [kvstore-server]
+          args:
+            - --node-id=$(POD)
+            - --data-dir=/var/lib/kvstore/data
+            - --config=/etc/kvstore/config/kvstore.json
+            - --advertise-address=$(POD).{{ include "kvstore.domain" . }}:7001
+            - --set=apis.0.advertise=$(POD).{{ include "kvstore.domain" . }}:8081
+            {{- if .Values.etcdApi }}
+            - --grpc-port=2379
+            {{- end }}
+            {{- if .Values.encryption.secretName }}
+            - --set=encryption.key=file:/etc/kvstore/encryption/key
+            {{- end }}
+            {{- if .Values.alerts.enabled }}
+            - --set=auth.open_metrics=true
+            {{- end }}
+            {{- range $key, $value := .Values.config }}
+            {{- if regexMatch "^(node_id|cluster_name|bind_address|advertise_address|data_dir|bootstrap|peers|initial_members|tls|encryption)([.]|$)|^auth([.]required|$)" $key }}
+            {{- fail (printf "config: the chart sets %s itself" $key) }}
+            {{- end }}
+            - {{ printf "--set=%s=%s" $key (kindIs "string" $value | ternary $value (toJson $value)) | replace "$" "$$" | quote }}
+            {{- end }}
+          env:
+            - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: KVSTORE_SERVER, value: "https://localhost:8081"}
+            - {name: KVSTORE_TLS, value: /etc/kvstore/root}
+          ports:
+            - {name: raft, containerPort: 7001}
+            - {name: https, containerPort: 8081}
+            {{- if .Values.etcdApi }}
+            - {name: etcd, containerPort: 2379}
+            {{- end }}
+          startupProbe: {httpGet: {scheme: HTTPS, port: 8081, path: /livez/process}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 43200}
+          livenessProbe: {httpGet: {scheme: HTTPS, port: 8081, path: /livez/process}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+          readinessProbe: {httpGet: {scheme: HTTPS, port: 8081, path: /readyz}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/kvstore}
+            - {name: tmp, mountPath: /tmp}
+            - {name: config, mountPath: /etc/kvstore/config}
+            - {name: tls, mountPath: /etc/kvstore/tls}
+            - {name: root, mountPath: /etc/kvstore/root}
+            {{- if .Values.encryption.secretName }}
+            - {name: encryption, mountPath: /etc/kvstore/encryption}
+            {{- end }}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+        - {name: config, configMap: {name: {{ quote .Release.Name }}}}
+        - {name: tls, secret: {secretName: {{ include "kvstore.secret" . }}, defaultMode: 0440}}
+        - name: root
+          secret:
+            secretName: {{ include "kvstore.rootSecret" . }}
+            defaultMode: 0440
+            items: [{key: ca.crt, path: ca.crt}, {key: tls.crt, path: client.crt}, {key: tls.key, path: client.key}]
+        {{- with .Values.encryption.secretName }}
+        - {name: encryption, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: {{ .Values.storage.size }}}}
+        {{- if kindIs "string" .Values.storage.className }}
+        storageClassName: {{ quote .Values.storage.className }}
+        {{- end }}

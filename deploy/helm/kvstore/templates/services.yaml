@@ -1,0 +1,26 @@
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-peers
+  {{- include "kvstore.metadata" . | nindent 2 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{- include "kvstore.servers" . | nindent 4 }}
+  ports:
+    - {name: raft, port: 7001, targetPort: raft}
+    - {name: https, port: 8081, targetPort: https}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ quote .Release.Name }}
+  {{- include "kvstore.metadata" . | nindent 2 }}
+spec:
+  type: {{ .Values.service.type }}
+  selector: {{- include "kvstore.servers" . | nindent 4 }}
+  ports:
+    - {name: https, port: 8081, targetPort: https}
+    {{- if .Values.etcdApi }}
+    - {name: etcd, port: 2379, targetPort: etcd}
+    {{- end }}

@@ -1,0 +1,48 @@
+# The release's name is the name of the cluster. docs/kubernetes-chart.md explains how to run it.
+
+# From scripts/build-image, in a registry that your nodes can read.
+image: localhost/kvstore:0.2.0
+imagePullSecrets: []
+# 3, 5 or 7. A single member would create a new cluster after the loss of its volume. Remove members before you lower this.
+replicas: 3
+clusterDomain: cluster.local
+storage:
+  size: 10Gi
+  # By default, the default class.
+  className: null
+tls:
+  # The Secrets of the members and of the user root. By default, NAME-tls and NAME-root-tls.
+  secretName: ""
+  rootSecretName: ""
+  # With an issuer of cert-manager, such as {name: kv-issuer}, the chart has it fill the Secrets.
+  issuerRef: null
+# Serve etcd's API and the native gRPC API on port 2379.
+etcdApi: false
+encryption:
+  # A Secret whose entry "key" has 32 bytes in base64. It is fixed at creation.
+  secretName: ""
+# Settings as for kvstore-server --set, such as history.keep_ms: 2h.
+config: {}
+service:
+  type: ClusterIP
+resources:
+  requests: {memory: 2Gi}
+  limits: {memory: 2Gi}
+# Give each member its own host, and preferably its own zone.
+spread: true
+nodeSelector: {}
+tolerations: []
+# A continuous backup, to an existing claim or with rclone.
+backup:
+  claimName: ""
+  # {path: "s3:bucket/kv", secretName: a Secret with rclone.conf, image: the image kvstore-backup}
+  rclone: null
+  # The Secret with a service key of the agent's user, in the entry "token". By default, NAME-backup-token.
+  tokenSecretName: ""
+  # A Secret whose entry "key" encrypts the backup.
+  keySecretName: ""
+  keep: ""
+# A PodMonitor and alert rules for the Prometheus operator. The metrics are then readable without a login.
+alerts:
+  enabled: false
+  labels: {}

@@ -1,0 +1,186 @@
+// Goal: the rules that depend on time or on an exact order hold at their defaults. Method: chosen states.
+package plan
+
+import (
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	api "kvstore/operator/api/v1alpha1"
+	"kvstore/operator/internal/kvstore"
+	"kvstore/operator/internal/objects"
+	"kvstore/operator/internal/pki"
+)
+
+// expect compares the first action, need or wait with a pattern.
+func expect(t *testing.T, next Plan, pattern string) {
+	t.Helper()
+	first := slices.Concat(next.Needs, next.Waits, []Note{{Reason: "Idle"}})[0]
+	if len(next.Actions) > 0 {
+		first = next.Actions[0].Note
+	}
+	if !regexp.MustCompile(pattern).MatchString(first.Reason + ": " + first.Message) {
+		t.Fatalf("got %v, want %s", first, pattern)
+	}
+}
+
+// If this fails, the next upgrade of the operator restarts all members.
+func TestVersionIsStable(t *testing.T) {
+	if version := newSpec(3).Version(objects.Identity{Founders: 3}); version != "3422531876" {
+		t.Fatal(version)
+	}
+}
+
+func TestLeaderRestartsLast(t *testing.T) {
+	w := newWorld(t, 3)
+	w.Leader, w.Spec.Image = "kv-2", "next"
+	for _, name := range []string{"kv-1", "kv-0"} {
+		expect(t, w.settle(t), "restarting "+name)
+		w.Pods[name].Annotations = w.Sets["kv"].Spec.Template.Annotations
+	}
+	expect(t, w.settle(t), "moving the leadership to kv-0")
+}
+
+func TestLevelIsHeldForADay(t *testing.T) {
+	w := newWorld(t, 3)
+	w.change("kv-0", func(node *kvstore.Node) { node.Status.FeatureLevelMax++ })
+	w.Status = w.settle(t).Status
+	w.Now = w.Now.Add(23 * time.Hour)
+	expect(t, w.settle(t), "Idle")
+	w.Now = w.Now.Add(time.Hour)
+	expect(t, w.settle(t), "RaisingLevel")
+}
+
+func TestEachStepOfANewCATakesAWeek(t *testing.T) {
+	w := newWorld(t, 1)
+	w.Spec.TLS.CAGeneration++
+	week := func() {
+		w.settle(t)
+		w.Now = w.Now.Add(167 * time.Hour)
+		expect(t, Next(&w.State), "Idle")
+		w.Now = w.Now.Add(time.Hour)
+		expect(t, Next(&w.State), "waiting for kv-0 to load")
+	}
+	week()
+	w.TrustNextCA = map[string]bool{"kv-0": true}
+	expect(t, Next(&w.State), "using the new CA")
+	week()
+	w.change("kv-0", func(node *kvstore.Node) { node.Certificate = w.Issued().Pairs[objects.Members].Leaf() })
+	expect(t, Next(&w.State), "dropping the old CA")
+}
+
+func (w *world) identity() objects.Identity {
+	id, _ := objects.ParseIdentity(w.ConfigMaps["kv-identity"])
+	return id
+}
+
+var fromBackup = api.RestoreSource{Backup: &api.BackupSource{Location: api.Location{ClaimName: "backups"}}}
+
+func TestPodOfADeletedClaimKeepsRunning(t *testing.T) {
+	w := newWorld(t, 1)
+	w.Claims["data-kv-0"].DeletionTimestamp, w.Spec.Image = &metav1.Time{}, "next"
+	w.confirm(clusterID, fromBackup)
+	expect(t, w.settle(t), "VolumeDeleted")
+}
+
+func TestOldIdentityChangesNothing(t *testing.T) {
+	w := newWorld(t, 3)
+	for _, id := range []objects.Identity{{ClusterID: "earlier"}, {Founders: 3}, {ClusterID: "earlier", Volumes: 2}} {
+		store(&w.ConfigMaps, w.IdentityMap(id))
+		next := Next(&w.State)
+		expect(t, next, "IdentityDamaged")
+		w.Status = next.Status
+	}
+	delete(w.ConfigMaps, "kv-identity")
+	expect(t, Next(&w.State), "Continuing.*"+clusterID)
+}
+
+func TestLeftoverIdentityAdoptsNothing(t *testing.T) {
+	w := newWorld(t, 3)
+	w.Annotations, w.Spec.DeletionPolicy = map[string]string{AdoptAnnotation: "root"}, "Delete"
+	w.Sets["kv"].OwnerReferences, w.Sets["kv"].Labels, w.Sets["kv"].UID = nil, w.Selector(""), "other"
+	expect(t, w.settle(t), "ForeignCluster")
+	w.DeletionTimestamp = &metav1.Time{}
+	expect(t, Next(&w.State), "removing the finalizer")
+}
+
+func TestRestoreFromAppliesToAnUnfinishedCluster(t *testing.T) {
+	w := newSpec(3)
+	w.settle(t)
+	w.Spec.RestoreFrom = fromBackup.Backup
+	expect(t, w.settle(t), "stopping the pods")
+	w.Claims, w.Spec.RestoreFrom = nil, nil
+	expect(t, Next(&w.State), "starting again")
+	if w.settle(t); w.identity().Origin == nil {
+		t.Fatal("the cluster would start empty")
+	}
+}
+
+func TestBackupIsStagedFirstAndThenFinal(t *testing.T) {
+	w := newWorld(t, 3)
+	w.confirm(clusterID, fromBackup)
+	expect(t, w.settle(t), "stopping the pods")
+	w.Claims["data-kv-1"].DeletionTimestamp = &metav1.Time{}
+	expect(t, w.settle(t), "VolumeDeleted")
+	w.Restores["restore"].Status.DuringOutage = true // but it has a leader
+	expect(t, Next(&w.State), "RestoreCancelled")
+	w.Restores = nil
+	expect(t, Next(&w.State), "RestoreCancelled")
+	w.Sets, w.Pods, w.Nodes, w.Leader = nil, nil, nil, ""
+	if w.settle(t); w.identity().Origin == nil || !w.identity().Origin.Staged {
+		t.Fatal(w.identity())
+	}
+}
+
+func TestCorrectionReachesEveryStuckPod(t *testing.T) {
+	w := newWorld(t, 3)
+	for _, name := range []string{"kv-1", "kv-2"} {
+		w.stop(name)
+		w.Pods[name].Status.Phase = corev1.PodPending
+	}
+	w.Leader, w.Pods["kv-1"].Annotations = "", nil
+	expect(t, w.settle(t), "restarting kv-1")
+	w.Leader = "kv-0"
+	expect(t, w.settle(t), "restarting kv-1")
+}
+
+func TestVersionThatRunsNowhereCostsNoVolume(t *testing.T) {
+	w := newWorld(t, 3)
+	w.stop("kv-2")
+	w.Spec.AutoReplaceAfter, w.Now = "10m", w.Now.Add(time.Hour)
+	expect(t, Next(&w.State), "silent for 10m")
+	w.Pods["kv-0"].Annotations, w.Pods["kv-1"].Annotations = nil, nil
+	expect(t, w.settle(t), "waiting for kv-2")
+	w.Sets["kv"].Spec.Template.Annotations = nil // the change is undone
+	for _, action := range Next(&w.State).Actions {
+		if action.Reason == "Replacing" {
+			t.Fatal(action.Message)
+		}
+	}
+}
+
+func TestFailedAdoptionLeavesTheChartAlone(t *testing.T) {
+	w := newSpec(3)
+	set := w.StatefulSet(objects.Voter, objects.Identity{}, 3)
+	set.OwnerReferences, set.Labels, w.Annotations = nil, w.Selector(""), map[string]string{AdoptAnnotation: "mistyped"}
+	store(&w.Sets, set)
+	expect(t, Next(&w.State), "CertificatesInvalid")
+}
+
+func TestExpiringCAOfCertManagerIsRenewed(t *testing.T) {
+	w := newWorld(t, 1)
+	ca, _ := pki.NewCA("short", w.Now.Add(10*day-10*pki.Year))
+	w.Spec.TLS.IssuerRef = &api.IssuerRef{Name: "short"}
+	for _, holder := range objects.Holders {
+		pair, _ := ca.Issue(w.Subject(holder), w.Now)
+		store(&w.Secrets, w.Secret(holder, pair, ca.Cert))
+		store(&w.Secrets, w.Secret("issued-"+holder, pair, ca.Cert))
+	}
+	next := w.settle(t)
+	expect(t, next, "fill the Secret kv-issued-members again")
+	expect(t, Plan{Needs: next.Needs}, "CA expires")
+}

@@ -1,0 +1,186 @@
+package tests
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	api "kvstore/operator/api/v1alpha1"
+	"kvstore/operator/tests/bed"
+)
+
+func (s site) confirm(restore, id string) {
+	s.kubectl("patch", "kvr", restore, "--type=merge", "-p", "spec: {confirm: "+id+"}")
+}
+
+func (s site) restoreReports(restore, pattern string) {
+	s.Helper()
+	reaches[api.KvstoreRestore](s, restore, api.Complete, pattern)
+}
+
+// awaitBackup returns a time at which the backup has all earlier writes.
+func (s site) awaitBackup(name string) time.Time {
+	s.Helper()
+	moment := time.Now().Truncate(time.Second).Add(2 * time.Second)
+	reaches[api.KvstoreBackup](s, name, api.Current, "^Current")
+	s.until("the backup has all writes", func() bool { return get[api.KvstoreBackup](s, name).Status.Newest.After(moment) })
+	return moment
+}
+
+func TestRestoreFromSurvivor(t *testing.T) {
+	s := newSite(t)
+	s.createKey("master")
+	s.create("encryption: {secretName: master}")
+	load, id, survivor := s.startLoad(), s.status().ClusterID, s.status().Leader
+	s.attach("Restore", "early", "from: {survivors: true}, confirm: "+id)
+	s.restoreReports("early", "Failed.*has a quorum")
+
+	others := slices.DeleteFunc([]string{"kv-0", "kv-1", "kv-2"}, func(pod string) bool { return pod == survivor })
+	back := s.loseHost(others[0])
+	s.loseVolumes(others[1])
+	s.reports(api.ActionNeeded, "QuorumLost")
+	claims, before := s.claims(), s.incarnations()
+	s.attach("Restore", "blind", "from: {survivors: true}, confirm: "+id)
+	s.restoreReports("blind", "Failed.*before the plan")
+	s.attach("Restore", "rescue", "from: {survivors: true}")
+	s.restoreReports("rescue", "NeedsConfirm.*"+id)
+	s.equal(get[api.KvstoreRestore](s, "rescue").Status.Source, survivor)
+	s.confirm("rescue", "kv")
+	s.restoreReports("rescue", "WrongConfirm")
+	s.equal(s.claims(), claims)
+	s.equal(s.incarnations(), before)
+
+	s.confirm("rescue", id)
+	s.restoreReports("rescue", "waiting until "+others[0]+" has stopped")
+	s.until("the survivor has stopped", func() bool { return s.pod(survivor).UID == "" })
+	load.stop()
+	digest := func() string {
+		return s.run("", "sh", "-c", `tar -cC "$0" --sort=name . | cksum`, s.volume("data-"+survivor))
+	}
+	untouched := digest()
+	back()
+	s.restoreReports("rescue", "^Complete")
+	s.healthy()
+	load.verifyStored()
+	s.equal(digest(), untouched)
+	s.equal(len(s.claims()), 6)
+	_, err := bed.Run("", "kubectl", "-n", s.namespace, "patch", "kvr/rescue", "--type=merge", "-p", "spec: {confirm: again}")
+	s.equal(strings.Contains(fmt.Sprint(err), "is complete"), true)
+
+	// An old member returns on a volume of the new cluster.
+	load = s.startLoad()
+	back = s.loseHost(survivor)
+	s.run("", "sh", "-c", `mv "$1/data" "$1/new" && cp -a "$0/data" "$1"`, s.volume("data-"+survivor), s.volume("data1-"+survivor))
+	back()
+	s.reports(api.ActionNeeded, "ForeignCluster.*"+id)
+	s.run("", "sh", "-c", `mv "$0/data" "$0/old" && mv "$0/new" "$0/data"`, s.volume("data1-"+survivor))
+	s.check(kube.Process(s.pod(survivor)).Kill())
+	s.healthy()
+	load.verify()
+}
+
+func TestRestoreToMoment(t *testing.T) {
+	s := newSite(t)
+	s.createKey("backup")
+	s.attach("Backup", "kv", "to: {claimName: backups}, claimSize: 1Gi, keySecretName: backup")
+	s.create("")
+	load, id := s.startLoad(), s.status().ClusterID
+	s.awaitBackup("kv")
+	s.attach("Restore", "ancient", "from: {backup: {claimName: backups, until: '2001-01-01T00:00:00Z'}}, confirm: "+id)
+	s.restoreReports("ancient", "cannot restore.*spans")
+	before := s.incarnations()
+	s.attach("Restore", "keyless", "from: {backup: {claimName: backups}}, confirm: "+id)
+	s.restoreReports("keyless", "Failed.*encrypted")
+	s.healthy()
+	s.equal(s.incarnations(), before)
+	load.verify()
+
+	moment := s.awaitBackup("kv")
+	last := s.put("/kv/mistake")
+	s.awaitBackup("kv")
+	s.loseVolumes("kv-0", "kv-1", "kv-2")
+	s.reports(api.ActionNeeded, "QuorumLost")
+	s.equal(s.readyPods(), 0)
+	s.attach("Restore", "keyless-too", "from: {backup: {claimName: backups}}, confirm: "+id)
+	s.restoreReports("keyless-too", "Failed.*encrypted")
+	s.attach("Restore", "moment", fmt.Sprintf("from: {backup: {claimName: backups, keySecretName: backup, until: %q}}", moment.Format(time.RFC3339)))
+	s.restoreReports("moment", "NeedsConfirm")
+	s.confirm("moment", id)
+	s.restoreReports("moment", "^Complete")
+	s.healthy()
+	load.verifyStored()
+	s.equal(s.keys()["mistake"], 0)
+	s.equal(s.put("/kv/later") > last, true)
+	s.until("the backup follows the new cluster", func() bool { return get[api.KvstoreBackup](s, "kv").Status.ClusterID != id })
+	s.awaitBackup("kv")
+}
+
+func TestConsentEndsWithTheOutage(t *testing.T) {
+	s := newSite(t)
+	s.create("members: 1")
+	back := s.loseHost("kv-0")
+	s.attach("Restore", "stuck", "from: {backup: {claimName: missing}}, confirm: "+s.status().ClusterID)
+	s.restoreReports("stuck", "Waiting.*listing")
+	back()
+	s.restoreReports("stuck", "Failed.*has a quorum")
+}
+
+// startS3 creates the Secret "s3" for the remote "s3".
+func (s site) startS3(folder string) *os.Process {
+	server := exec.Command("/usr/bin/python3", "-Buc",
+		"import pathlib, s3, signal, sys; print(s3.Store(pathlib.Path(sys.argv[1]), sys.argv[2]).server_port); signal.pause()", folder, bed.Gateway)
+	server.Dir = "tests/backup"
+	output, port := bed.Must(server.StdoutPipe()), ""
+	s.check(server.Start())
+	s.Cleanup(func() { _ = server.Process.Kill() })
+	bed.Must(fmt.Fscan(output, &port))
+	s.kubectl("create", "secret", "generic", "s3", "--from-literal=rclone.conf=[s3]\ntype = s3\nprovider = Other\nenv_auth = false\n"+
+		"access_key_id = dummy\nsecret_access_key = dummy\nendpoint = http://"+bed.Gateway+":"+port+"\n")
+	return server.Process
+}
+
+const inS3 = "rclone: {path: 's3:bucket/kv', secretName: s3, image: '" + backupImage + "'}"
+
+func TestBackupToS3(t *testing.T) {
+	s := newSite(t)
+	folder := kube.Dir + "/bucket"
+	server := s.startS3(folder)
+	s.attach("Backup", "kv", "to: {"+inS3+"}")
+	s.create("members: 1")
+	load := s.startLoad()
+	s.awaitBackup("kv")
+	s.check(server.Signal(syscall.SIGSTOP))
+	reaches[api.KvstoreBackup](s, "kv", api.Current, "Behind")
+	s.check(server.Signal(syscall.SIGCONT))
+	load.verify()
+	s.awaitBackup("kv")
+	s.kubectl("create", "job", "intact", "--from=cronjob/kv-verify")
+	reaches[api.KvstoreBackup](s, "kv", api.Verified, "^Verified")
+
+	load.site = s.named("copy")
+	load.create("members: 1, restoreFrom: {" + inS3 + "}")
+	load.verifyStored()
+
+	s.run("", "find", folder, "-type", "f", "-exec", "truncate", "--size=-8", "{}", "+")
+	s.kubectl("create", "job", "damaged", "--from=cronjob/kv-verify")
+	reaches[api.KvstoreBackup](s, "kv", api.Verified, "Failed.*exit code")
+}
+
+func TestStandby(t *testing.T) {
+	s := newSite(t)
+	west := s.named("west")
+	west.declare("members: 1")
+	s.create("members: 1")
+	load := s.startLoad()
+	west.attach("Mirror", "west", "from: {servers: ['https://kv:8081'], tlsSecretName: kv-root}")
+	reaches[api.KvstoreMirror](s, "west", api.Current, "^Current")
+	west.change("members: 3")
+	load.verify()
+	s.until("the standby is equal", func() bool { return maps.Equal(s.keys(), west.keys()) })
+}
