@@ -93,7 +93,7 @@ func TestRestoreToMoment(t *testing.T) {
 	load, id := s.startLoad(), s.status().ClusterID
 	s.awaitBackup("kv")
 	s.attach("Restore", "ancient", "from: {backup: {claimName: backups, until: '2001-01-01T00:00:00Z'}}, confirm: "+id)
-	s.restoreReports("ancient", "cannot restore.*spans")
+	s.restoreReports("ancient", "^Failed: cannot restore.*spans")
 	before := s.incarnations()
 	s.attach("Restore", "keyless", "from: {backup: {claimName: backups}}, confirm: "+id)
 	s.restoreReports("keyless", "Failed.*encrypted")

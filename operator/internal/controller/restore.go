@@ -76,6 +76,9 @@ func (o *operator) planRestore(ctx context.Context, restore *api.KvstoreRestore,
 	summary, err := describe(ctx, restore, cluster)
 	if err != nil {
 		status.Set(api.Planned, false, "Waiting", err.Error())
+		if restore.HasEnded() {
+			return nil
+		}
 		return err
 	}
 	if isFirst && restore.Spec.From.Survivors && restore.Spec.Confirm != "" {
@@ -127,7 +130,9 @@ func (o *operator) planFromBackup(ctx context.Context, restore *api.KvstoreResto
 	}
 	// The Job finds the gaps, before any pod stops.
 	if isEarlier && len(periods) < listedPeriodsMax || from.Revision > last.LastRevision {
-		return "", fmt.Errorf("cannot restore %s: %s", moment, span)
+		err := fmt.Errorf("cannot restore %s: %s", moment, span)
+		fail(&restore.Status, err.Error()) // or it would begin when the backup reaches that revision
+		return "", err
 	}
 	restore.Status.Source, restore.Status.BackupRevision = "backup", last.LastRevision
 	return "restores " + moment + "; " + span, nil

@@ -4,6 +4,7 @@ package plan
 import (
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -183,4 +184,13 @@ func TestExpiringCAOfCertManagerIsRenewed(t *testing.T) {
 	next := w.settle(t)
 	expect(t, next, "fill the Secret kv-issued-members again")
 	expect(t, Plan{Needs: next.Needs}, "CA expires")
+}
+
+func TestUnseenVolumesAreNotCalledEmpty(t *testing.T) {
+	w := newWorld(t, 3)
+	w.Sets, w.Pods, w.Nodes, w.Leader = nil, nil, nil, ""
+	w.Status, w.Now = Next(&w.State).Status, w.Now.Add(time.Hour)
+	if need := Next(&w.State).Needs[0]; need.Reason != QuorumLost || strings.Contains(need.Message, "empty") {
+		t.Fatal(need)
+	}
 }

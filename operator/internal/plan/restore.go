@@ -29,7 +29,7 @@ func (p *planner) isStagingBackup() bool { return p.isStaging() && p.id.Origin.B
 // followRestoreFrom starts an unfinished creation again if the spec now names another origin.
 func (p *planner) followRestoreFrom() bool {
 	id, origin := p.id, ptr.Deref(p.id.Origin, objects.Origin{})
-	isSame := reflect.DeepEqual(origin.Backup, p.Spec.RestoreFrom) || p.Spec.RestoreFrom == nil && origin.Restore == p.UID
+	isSame := reflect.DeepEqual(origin.Backup, p.Spec.RestoreFrom) || p.Spec.RestoreFrom == nil && (origin.Staged || origin.Restore == p.UID)
 	isLost := origin.Staged && p.Claims[id.ClaimName(p.PodName(objects.Voter, 0))] == nil
 	if !id.IsCreating() || id.Previous != nil || isSame && !isLost {
 		return true

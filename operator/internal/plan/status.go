@@ -48,7 +48,7 @@ func (p *planner) describe() {
 		status.Set(api.Available, true, "Serving", "a linearizable read succeeds")
 	case p.hasLostQuorum():
 		status.Set(api.Available, false, QuorumLost, problems)
-		if p.first(func(m *member) bool { return m.expected && !m.node.IsEmpty() }) == nil {
+		if p.first(func(m *member) bool { return (m.expected || m.wanted || m.claim != nil) && !m.node.IsEmpty() }) == nil {
 			problems = "All volumes are empty. To start empty or from spec.restoreFrom, delete this resource, its claims and the ConfigMap " + p.IdentityName()
 		}
 		p.need(QuorumLost, "all volumes are kept; if a majority will not return, create a KvstoreRestore. %s", problems)
