@@ -35,7 +35,7 @@ struct ChangePosition {
 // The feature level of a new cluster.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
 // The highest feature level that this build supports.
-inline constexpr uint32_t kFeatureLevelMax = 11;
+inline constexpr uint32_t kFeatureLevelMax = 12;
 // The feature level that added what etcd's API needs.  README.md lists the changes.
 inline constexpr uint32_t kEtcdLevel = 5;
 // The feature level that added access control.
@@ -50,6 +50,8 @@ inline constexpr uint32_t kValueFilesLevel = 9;
 inline constexpr uint32_t kKeyspacesLevel = 10;
 // The feature level that adds standbys, and the events that their feed needs.
 inline constexpr uint32_t kMirrorLevel = 11;
+// Each version of a key has its origin, which thus outlives a compaction.
+inline constexpr uint32_t kVersionOriginLevel = 12;
 
 // The time and the author of a change.  It is only information: no outcome may depend on it.
 struct Origin {

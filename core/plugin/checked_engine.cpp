@@ -226,6 +226,20 @@ kvs_status count_keys(kvs_reader* r, const kvs_range* range, uint64_t* out,
   return host_of(*reader.api).count(reader.inner, range, out, err);
 }
 
+kvs_status read_history(kvs_reader* r, const kvs_history_options* options, kvs_event_sink sink,
+                        void* sctx, kvs_slice_sink cursor, uint64_t* oldest,
+                        kvs_error* err) noexcept {
+  Reader& reader = reader_of(r);
+  if (options == nullptr || !KVS_COVERS(options, bytes_max) ||
+      !range_violation(options->range).empty() || !valid_slice(&options->cursor) ||
+      sink == nullptr || oldest == nullptr || reader.user.busy()) {
+    return reader.api->contract.plugin_bug(err, "engine.history",
+                                           "with NULL arguments, or on two threads at once");
+  }
+  Exclusive::Scope exclusive(reader.user);
+  return host_of(*reader.api).history(reader.inner, options, sink, sctx, cursor, oldest, err);
+}
+
 kvs_status value_read(kvs_reader* r, const kvs_slice* key, uint64_t offset, uint64_t bytes,
                       kvs_slice_sink sink, void* sctx, kvs_error* err) noexcept {
   Reader& reader = reader_of(r);
@@ -441,6 +455,7 @@ kvs_engine make_engine(CheckedApi* api) {
   e.get = get;
   e.scan = scan;
   e.count = count_keys;
+  if (KVS_HAS(&host_of(*api), history)) e.history = read_history;
   e.value_read = value_read;
   e.read_close = read_close;
   e.upload_open = upload_open;

@@ -11,7 +11,7 @@ kvs_library(kvstore_runtime
           data_dir/identity_file.cpp data_dir/keyring_file.cpp data_dir/restore_file.cpp
           data_dir/restore_pairs.cpp data_dir/startup_checks.cpp data_dir/storage_directory.cpp
           engine/engine.cpp engine/engine_blob.cpp engine/engine_control.cpp engine/engine_convert.cpp
-          engine/engine_read.cpp engine/engine_router.cpp engine/engine_txn.cpp engine/engine_watch.cpp
+          engine/engine_history.cpp engine/engine_read.cpp engine/engine_router.cpp engine/engine_txn.cpp engine/engine_watch.cpp
           engine/mirror_verbs.cpp
           keyspaces/hosted_replica.cpp keyspaces/new_stores.cpp keyspaces/replica_files.cpp
           keyspaces/replica_set.cpp keyspaces/shared_log.cpp keyspaces/shared_sender.cpp

@@ -43,7 +43,7 @@ add_library(api_http STATIC
   handlers/kv_browse.cpp handlers/kv_range.cpp handlers/kv_read.cpp handlers/kv_stream.cpp handlers/kv_write.cpp
   handlers/metrics.cpp handlers/mirror.cpp handlers/namespaces.cpp handlers/openapi.cpp handlers/range_params.cpp handlers/routes.cpp
   handlers/batch.cpp handlers/txn.cpp handlers/txn_document.cpp
-  handlers/txn_result.cpp handlers/watch.cpp handlers/watch_stream.cpp
+  handlers/txn_result.cpp handlers/history.cpp handlers/watch.cpp handlers/watch_stream.cpp
   handlers/auth.cpp handlers/keyspaces.cpp handlers/leases.cpp handlers/snapshot.cpp ${CMAKE_CURRENT_BINARY_DIR}/openapi_fragments.cpp
   console/files.cpp handlers/console.cpp tickets.cpp
   stats/history.cpp stats/sampler.cpp stats/scrape.cpp stats/series.cpp)

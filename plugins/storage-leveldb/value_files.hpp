@@ -93,7 +93,7 @@ class ValueWriter {
  public:
   // LevelDB keeps this much of each value, for get_heads().  That holds the host's revisions for
   // nearly all keys, and each further byte slows the compactions.
-  static constexpr size_t kHeadBytes = 40;
+  static constexpr size_t kHeadBytes = 48;
   // A smaller value takes little more space than a reference, which is not worth a read.
   static constexpr size_t kSeparateBytesMin = 192;
 

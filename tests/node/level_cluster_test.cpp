@@ -383,7 +383,7 @@ TEST_CASE("admin.raise-level names the members that are absent or too old") {
   const ControlCallPtr refused = call_verb(cluster, 0, "admin.raise-level");
   CHECK(refused->outcome->code == Code::kConflict);
   CHECK(refused->outcome->message ==
-        "cannot raise the feature level to 11: 'n2' supports at most 6: upgrade it; 'n3' is not "
+        "cannot raise the feature level to 12: 'n2' supports at most 6: upgrade it; 'n3' is not "
         "connected: start or remove it");
   CHECK(json_of(call_verb(cluster, 0, "cluster.status"))["feature_level_max"] == kv::kAuthLevel);
   CHECK(all_have(cluster, wire::kVersionMin));

@@ -272,6 +272,7 @@ bool TxnExecutor::put(const Op& op, Bytes value, uint32_t number, OpResult* out)
   record.value = value;
   record.value_bytes = op.upload_id != 0 ? op.upload_bytes : value.size();
   record.change = slot.change;
+  if (batch_.feature_level() >= kVersionOriginLevel) record.origin = origin_;
   if (slot.present) record.links = batch_.keep(links_after(slot.record));
   if ((op.flags & kOpKeepLease) != 0) {
     record.lease = slot.record.lease;

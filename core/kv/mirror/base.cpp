@@ -29,6 +29,12 @@ constexpr uint64_t kBaseKeyBytesMax = 2 * kKeyBytesMax + 10;
 constexpr uint64_t kBasePairBytesMax = kPartBytes + 2 * kKeyBytesMax;
 constexpr uint64_t kBasePairHeadBytes = 1 + 4 + 4;
 
+// The number of a source's user would name another user in a standby with its own rules.
+std::string without_user(Record version) {
+  version.origin.user = 0;
+  return encode_record(version);
+}
+
 // Checks the references between the pairs of a base.  A node stops when it follows a broken one.
 class BaseReferences {
  public:
@@ -174,7 +180,7 @@ class BaseConverter {
     count(usage_.space);
     const auto above = std::ranges::upper_bound(own_spaces_, key, {}, &Namespace::prefix);
     if (above != own_spaces_.begin()) count(*std::prev(above));
-    return sink_(kTableUser, key, value);
+    return sink_(kTableUser, key, has_own_rules() ? Bytes(without_user(*record)) : value);
   }
 
   Status take_change(Bytes key, Bytes value) {
@@ -186,7 +192,9 @@ class BaseConverter {
     references_.add_version(*before);
     references_.add_revision(at->revision);
     if (at->revision == position_.revision) position_.time_ms = change->origin.time_ms;
-    if (!has_own_rules() || change->origin.user == 0) return sink_(kTableChanges, key, value);
+    if (!has_own_rules()) return sink_(kTableChanges, key, value);
+    const std::string anonymous = change->before.empty() ? "" : without_user(*before);
+    change->before = anonymous;
     change->origin.user = 0;
     return sink_(kTableChanges, key, encode_change(*change));
   }

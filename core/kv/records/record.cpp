@@ -10,9 +10,10 @@ namespace kvstore::kv {
 namespace {
 
 constexpr uint8_t kRecordFormat = 3;
+constexpr uint8_t kOriginRecordFormat = 4;
 constexpr uint8_t kParts = 1;
 constexpr uint8_t kTtl = 2;
-constexpr size_t kHeadBytesMax = 64;  // without links
+constexpr size_t kHeadBytesMax = 80;  // without links
 constexpr size_t kKeyBytesShown = 64;
 
 Status corrupt_record(const char* what) {
@@ -37,7 +38,8 @@ std::string encode_record(const Record& record) {
   std::string out;
   out.reserve(kHeadBytesMax + record.links.size() + record.value.size());
   Encoder e(&out);
-  e.u8(kRecordFormat);
+  const bool has_origin = record.origin.time_ms != 0 || record.origin.user != 0;
+  e.u8(has_origin ? kOriginRecordFormat : kRecordFormat);
   e.u8(static_cast<uint8_t>((record.in_parts() ? kParts : 0) | (record.ttl_ms != 0 ? kTtl : 0)));
   e.varint(record.create_revision);
   e.varint(record.mod_revision - record.create_revision);
@@ -45,6 +47,10 @@ std::string encode_record(const Record& record) {
   e.varint(record.lease);
   if (record.ttl_ms != 0) e.varint(record.ttl_ms);
   e.varint(record.change);
+  if (has_origin) {
+    e.varint(record.origin.time_ms);
+    e.varint(record.origin.user);
+  }
   e.raw(record.links);
   if (record.in_parts()) {
     e.u64(record.upload_id);
@@ -59,7 +65,8 @@ Result<Record> decode_record(Bytes bytes) {
   Decoder d(bytes);
   uint8_t format = d.u8();
   if (!d.ok()) return corrupt_record("empty");
-  if (format != kRecordFormat) return corrupt_record("unknown format");
+  if (format != kRecordFormat && format != kOriginRecordFormat)
+    return corrupt_record("unknown format");
   uint8_t kind = d.u8();
   if ((kind & ~(kParts | kTtl)) != 0) return corrupt_record("unknown kind");
   const bool has_ttl = (kind & kTtl) != 0;
@@ -72,7 +79,9 @@ Result<Record> decode_record(Bytes bytes) {
   if (has_ttl) r.ttl_ms = d.varint();
   const uint64_t change = d.varint();
   r.change = static_cast<uint32_t>(change);
+  if (format == kOriginRecordFormat) r.origin = {d.varint(), d.varint()};
   if (!d.ok()) return corrupt_record("truncated");
+  if (format == kOriginRecordFormat && r.origin == Origin()) return corrupt_record("empty origin");
   if (r.create_revision == 0 || r.mod_revision < r.create_revision || r.version == 0 ||
       r.change != change)
     return corrupt_record("invalid revisions");

@@ -22,6 +22,7 @@ struct Record {
   uint64_t ttl_ms = 0;       // the key's TTL; 0: none
   uint32_t change = 0;       // the number of the change that wrote it, within mod_revision
   Bytes links = {};          // to older versions, see version_links.hpp
+  Origin origin = {};        // empty below kVersionOriginLevel; never `expired`
 
   bool in_parts() const { return upload_id != 0; }
   // The lease as clients see it: 0 for a private lease.

@@ -25,7 +25,7 @@ void engine_calls_end(void* ctx) noexcept {
 
 }  // namespace
 
-static_assert(sizeof(kvs_engine) == offsetof(kvs_engine, watch_progress) + sizeof(void*),
+static_assert(sizeof(kvs_engine) == offsetof(kvs_engine, history) + sizeof(void*),
               "a new engine function must pass its call or its handle's verdict to the Gate");
 
 Engine::Frontend::Frontend(std::string name) : name_(std::move(name)) {
@@ -37,6 +37,7 @@ Engine::Frontend::Frontend(std::string name) : name_(std::move(name)) {
   table_.get = engine_get;
   table_.scan = engine_scan;
   table_.count = engine_count;
+  table_.history = engine_history;
   table_.value_read = engine_value_read;
   table_.read_close = engine_read_close;
   table_.upload_open = engine_upload_open;

@@ -225,6 +225,9 @@ kvs_status engine_get(kvs_reader* r, const kvs_slice* key, kvs_item_sink sink, v
 kvs_status engine_scan(kvs_reader* r, const kvs_range* range, uint32_t flags, uint64_t limit,
                        uint64_t bytes_max, kvs_item_sink sink, void* sctx, kvs_slice_sink cursor,
                        kvs_error* err) noexcept;
+kvs_status engine_history(kvs_reader* r, const kvs_history_options* options, kvs_event_sink sink,
+                          void* sctx, kvs_slice_sink cursor, uint64_t* oldest,
+                          kvs_error* err) noexcept;
 kvs_status engine_count(kvs_reader* r, const kvs_range* range, uint64_t* out,
                         kvs_error* err) noexcept;
 kvs_status engine_value_read(kvs_reader* r, const kvs_slice* key, uint64_t offset, uint64_t bytes,

@@ -205,4 +205,23 @@ ResultArrays::ResultArrays(const kv::CommandResult& result) {
   }
 }
 
+kvs_event event_to_abi(const kv::ChangeView& change) {
+  kvs_event event{};
+  event.kind = change.kind == kv::ChangeView::Kind::kPut ? KVS_EVENT_PUT : KVS_EVENT_DELETE;
+  event.flags = change.more_of_revision ? uint32_t{KVS_EVENT_MORE} : 0u;
+  event.now = item_to_abi(change.now);
+  event.revision = change.revision;
+  return event;
+}
+
+kvs_origin origin_to_abi(const kv::Origin& origin, const kv::auth::Rules& rules) {
+  kvs_origin out{};
+  out.struct_size = sizeof out;
+  out.flags = origin.expired ? uint32_t{KVS_ORIGIN_EXPIRED} : 0u;
+  out.time_ms = origin.time_ms;
+  out.user_id = origin.user;
+  if (const auto* user = rules.user(origin.user)) out.user = plugin::to_slice(user->name);
+  return out;
+}
+
 }  // namespace kvstore::node::runtime

@@ -8,8 +8,10 @@
 
 #include "base/function_ref.hpp"
 #include "base/status.hpp"
+#include "kv/auth/rules.hpp"
 #include "kv/read/reader.hpp"
 #include "kv/types.hpp"
+#include "kv/watch/change_reader.hpp"
 #include "plugin/extensible.hpp"
 #include "plugin/slice.hpp"
 #include "runtime/engine/engine_limits.hpp"
@@ -67,5 +69,10 @@ kvs_item item_to_abi(const Item& item) {
   out.value_bytes = item.value_bytes;
   return out;
 }
+
+// Sets all but `prev` and `origin`.
+kvs_event event_to_abi(const kv::ChangeView& change);
+// The name borrows from `rules`.
+kvs_origin origin_to_abi(const kv::Origin& origin, const kv::auth::Rules& rules);
 
 }  // namespace kvstore::node::runtime

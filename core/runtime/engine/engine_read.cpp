@@ -13,6 +13,7 @@
 #include "plugin/status.hpp"
 #include "runtime/engine/engine.hpp"
 #include "runtime/engine/engine_convert.hpp"
+#include "runtime/engine/engine_history.hpp"
 #include "runtime/replica/key_counts.hpp"
 
 // A read that the applied state may serve. The view is opened on first use, on the reader's thread,
@@ -355,6 +356,18 @@ kvs_status engine_count(kvs_reader* r, const kvs_range* range, uint64_t* out,
   }
   *out = count;
   return KVS_OK;
+}
+
+kvs_status engine_history(kvs_reader* r, const kvs_history_options* options, kvs_event_sink sink,
+                          void* sctx, kvs_slice_sink cursor, uint64_t* oldest,
+                          kvs_error* err) noexcept {
+  Result<HistoryCall> call = HistoryCall::from_abi(options, r->engine->limits());
+  if (!call) return plugin::fill_error(err, call.status());
+  std::lock_guard lock(r->mutex);
+  if (Status s = begin_read(r, {.range = &call->range()}); !s.ok()) return fail_read(r, s, err);
+  const Result<kvs_status> sunk = call->run(
+      *r->view, r->revision, *r->engine->parts().machine->rules(), {sink, sctx, cursor, oldest});
+  return sunk ? *sunk : fail_read(r, sunk.status(), err);
 }
 
 kvs_status engine_value_read(kvs_reader* r, const kvs_slice* key, uint64_t offset, uint64_t bytes,

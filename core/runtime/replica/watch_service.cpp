@@ -13,21 +13,6 @@
 #include "runtime/engine/engine.hpp"
 #include "runtime/engine/engine_convert.hpp"
 
-namespace {
-
-// The name borrows from `rules`.
-kvs_origin origin_to_abi(const kvstore::kv::Origin& origin, const kvstore::kv::auth::Rules& rules) {
-  kvs_origin out{};
-  out.struct_size = sizeof out;
-  out.flags = origin.expired ? uint32_t{KVS_ORIGIN_EXPIRED} : 0u;
-  out.time_ms = origin.time_ms;
-  out.user_id = origin.user;
-  if (const auto* user = rules.user(origin.user)) out.user = kvstore::plugin::to_slice(user->name);
-  return out;
-}
-
-}  // namespace
-
 struct kvs_watch final : kvstore::kv::WatchListener {
   std::shared_ptr<void> owner;  // see Engine::Parts; until it is closed
   kvstore::node::runtime::WatchService* service = nullptr;
@@ -69,17 +54,14 @@ void kvs_watch::on_changes(std::span<const kvstore::kv::ChangeView> changes, uin
   if (options.with_origin) origins.reserve(changes.size());  // likewise
   events.clear();
   for (const ChangeView& change : changes) {
-    kvs_event event{};
-    event.kind = change.kind == ChangeView::Kind::kPut ? KVS_EVENT_PUT : KVS_EVENT_DELETE;
-    event.flags = change.more_of_revision ? uint32_t{KVS_EVENT_MORE} : 0u;
-    event.now = kvstore::node::runtime::item_to_abi(change.now);
-    event.revision = change.revision;
+    kvs_event event = kvstore::node::runtime::event_to_abi(change);
     if (change.prev != nullptr) {
       items.push_back(kvstore::node::runtime::item_to_abi(*change.prev));
       event.prev = &items.back();
     }
     if (options.with_origin)
-      event.origin = &origins.emplace_back(origin_to_abi(change.origin, *rules));
+      event.origin =
+          &origins.emplace_back(kvstore::node::runtime::origin_to_abi(change.origin, *rules));
     events.push_back(event);
   }
   service->call(this, kvstore::Code::kOk, events, revision);

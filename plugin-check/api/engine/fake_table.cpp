@@ -475,7 +475,8 @@ kvs_engine FakeEngine::make_table() {
           T::get_extension,
           T::calls_end,
           T::count,
-          FakeWatches::watch_progress};
+          FakeWatches::watch_progress,
+          /*history=*/nullptr};  // a plugin must expect a host without it
 }
 
 }  // namespace kvstore::check

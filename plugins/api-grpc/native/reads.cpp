@@ -2,6 +2,8 @@
 #include <algorithm>
 #include <optional>
 
+#include <kvstore/sdk/text/utf8.hpp>
+
 #include "native/service.hpp"
 #include "rpc/subscription.hpp"
 
@@ -9,6 +11,7 @@ namespace kvstore::grpc::native {
 namespace {
 
 constexpr uint64_t kPageItemsMax = 1000;
+constexpr uint64_t kDefaultHistoryLimit = 100;
 // By default, gRPC's libraries refuse a message above 4 MiB.
 constexpr uint64_t kGetValueBytesMax = 3 << 20;
 constexpr uint64_t kHeartbeatNs = 5000 * kMillisecondNs;
@@ -253,6 +256,46 @@ Task<> handle_watch(Call& call, const v1::WatchRequest& request, v1::WatchRespon
   }
 }
 
+void copy_event(const kvs_event& event, bool with_values, v1::Event* out) {
+  const bool is_put = event.kind == KVS_EVENT_PUT;
+  out->set_type(is_put ? v1::Event::PUT : v1::Event::DELETE);
+  copy_item(event.now, with_values && is_put, out->mutable_item());
+  if (event.prev != nullptr) copy_item(*event.prev, with_values, out->mutable_prev());
+  const kvs_origin& origin = *event.origin;
+  if (origin.time_ms != 0) out->set_time_ms(origin.time_ms);
+  const std::string user(sdk::view(origin.user));
+  if (!user.empty() && sdk::is_utf8(user)) out->set_user(user);
+  if (origin.user_id != 0) out->set_user_id(origin.user_id);
+  if ((origin.flags & KVS_ORIGIN_EXPIRED) != 0) out->set_expired(true);
+}
+
+Task<> handle_history(Call& call, const v1::HistoryRequest& request,
+                      v1::HistoryResponse* response) {
+  kvs_history_options options{};
+  options.range = range_of(request.range());
+  options.cursor = sdk::slice(request.cursor());
+  options.from_revision = request.from_revision();
+  options.limit =
+      request.limit() != 0 ? std::min(request.limit(), kPageItemsMax) : kDefaultHistoryLimit;
+  options.bytes_max = kChunkBytes;
+  if (request.prev()) options.flags |= KVS_OP_PREV;
+  if (request.keys_only()) options.flags |= KVS_OP_KEYS_ONLY;
+  const auto fill = [&](const Reader& reader) {
+    call.check_active();
+    const sdk::HistoryPage page = reader.history(options, [&](const kvs_event& event) {
+      copy_event(event, !request.keys_only(), response->add_events());
+    });
+    response->mutable_header()->set_revision(reader.revision());
+    response->set_cursor(page.cursor);
+    response->set_oldest_revision(page.oldest_revision);
+    call.reserve_memory(response->ByteSizeLong());
+  };
+  const kvs_call caller = caller_of(call, request.header());
+  const kvs_read_options read =
+      request.has_read() ? read_options_of(request.read()) : call.context().options.default_read;
+  co_await api::read(call, caller, read, std::ref(fill), ReadCost::kScan);
+}
+
 }  // namespace
 
 void add_read_methods(Router* router) {
@@ -262,6 +305,7 @@ void add_read_methods(Router* router) {
   add_method(router, "Export", handle_export);
   add_method(router, "SaveSnapshot", handle_save_snapshot);
   add_method(router, "Watch", handle_watch);
+  add_method(router, "History", handle_history);
 }
 
 }  // namespace kvstore::grpc::native

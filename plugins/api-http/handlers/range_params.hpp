@@ -1,4 +1,4 @@
-// The key range in the query of GET /kv and DELETE /kv.
+// The key range in a query.
 #pragma once
 
 #include "context.hpp"
@@ -8,5 +8,17 @@ namespace kvstore::http {
 
 // Parses `prefix`, or `start` and `end`. The default is all keys. Throws ApiError(400).
 KeyRange parse_range(const Context& context, const Params& params);
+
+// A single key or a range.
+struct Target {
+  std::string key;
+  KeyRange range;
+  bool single = false;
+
+  kvs_range to_abi() const { return single ? sdk::one_key(key) : range.to_abi(); }
+};
+
+// Like parse_range(), but also accepts `key`.
+Target parse_target(const Context& context, const Params& params);
 
 }  // namespace kvstore::http

@@ -8,6 +8,7 @@ Router all_routes() {
   add_kv_read_routes(&router);
   add_kv_list_routes(&router);
   add_watch_routes(&router);
+  add_history_routes(&router);
   add_lease_routes(&router);
   add_kv_range_routes(&router);
   add_txn_routes(&router);

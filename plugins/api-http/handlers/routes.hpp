@@ -10,6 +10,7 @@ void add_kv_read_routes(Router* router);
 void add_kv_write_routes(Router* router);
 void add_kv_list_routes(Router* router);
 void add_watch_routes(Router* router);
+void add_history_routes(Router* router);
 void add_lease_routes(Router* router);
 void add_kv_range_routes(Router* router);
 void add_txn_routes(Router* router);

@@ -1,8 +1,8 @@
 // GET /api/v1/watch: delivers changes as Server-Sent Events, as NDJSON or by long polling.
 #include "handlers/kv_common.hpp"
+#include "handlers/range_params.hpp"
 #include "handlers/routes.hpp"
 #include "handlers/watch_stream.hpp"
-#include "text/key_range.hpp"
 #include "text/scalar.hpp"
 
 namespace kvstore::http {
@@ -13,45 +13,6 @@ constexpr std::string_view kEventStream = "text/event-stream";
 constexpr uint64_t kWaitMaxMs = 600'000;
 constexpr uint64_t kHeartbeatMinMs = 100;
 constexpr uint64_t kHeartbeatMaxMs = 600'000;
-
-// The watched key or range.
-struct Target {
-  std::string key;
-  KeyRange range;
-  bool single = false;
-
-  kvs_range to_abi() const { return single ? sdk::one_key(key) : range.to_abi(); }
-};
-
-Target parse_target(const Context& context, const Params& params) {
-  const std::string* key = params.text("key");
-  const std::string* prefix = params.text("prefix");
-  const std::string* start = params.text("start");
-  const std::string* end = params.text("end");
-  for (const std::string* bound : {key, prefix, start, end}) {
-    if (bound != nullptr && bound->size() > context.config.max_key_bytes) {
-      throw ApiError(400, "key_too_large",
-                     "key, prefix, start and end are limited to " +
-                         std::to_string(context.config.max_key_bytes) + " bytes (max_key_bytes)");
-    }
-  }
-  const bool bounds = start != nullptr || end != nullptr;
-  if ((key != nullptr) + (prefix != nullptr) + bounds > 1) {
-    throw bad_request(
-        "only one of the parameters \"key\", \"prefix\", and \"start\" with \"end\" can be given");
-  }
-  Target target;
-  if (key != nullptr) {
-    if (key->empty()) throw bad_request("parameter \"key\" is empty");
-    target.single = true;
-    target.key = *key;
-    return target;
-  }
-  target.range = KeyRange::of_prefix(prefix == nullptr ? std::string() : *prefix);
-  if (start != nullptr) target.range.lower = *start;
-  if (end != nullptr && !end->empty()) target.range.upper = *end;
-  return target;
-}
 
 // Returns the first revision to deliver, or 0 to deliver only future changes.
 uint64_t parse_from(const Request& request, const Params& params) {

@@ -29,24 +29,6 @@ void append_origin(const kvs_origin& origin, std::string* out) {
   if ((origin.flags & KVS_ORIGIN_EXPIRED) != 0) out->append(",\"expired\":true");
 }
 
-void append_document(const kvs_event& event, std::string* out) {
-  out->append("{\"type\":\"").append(type_of(event)).append("\",\"revision\":");
-  append_number(event.revision, out);
-  out->push_back(',');
-  if (event.kind == KVS_EVENT_PUT) {
-    append_item_members(event.now, true, out);
-  } else {
-    append_key(sdk::view(event.now.key), out);
-  }
-  if (event.prev != nullptr) {
-    out->append(",\"prev\":");
-    append_item(*event.prev, true, out);
-  }
-  if (event.origin != nullptr) append_origin(*event.origin, out);
-  if ((event.flags & KVS_EVENT_MORE) != 0) out->append(",\"more\":true");
-  out->push_back('}');
-}
-
 void append_id(uint64_t revision, std::string* out) {
   out->append("id: ");
   append_number(revision, out);
@@ -55,6 +37,24 @@ void append_id(uint64_t revision, std::string* out) {
 
 }  // namespace
 
+void append_change_object(const kvs_event& event, bool with_values, std::string* out) {
+  out->append("{\"type\":\"").append(type_of(event)).append("\",\"revision\":");
+  append_number(event.revision, out);
+  out->push_back(',');
+  if (event.kind == KVS_EVENT_PUT) {
+    append_item_members(event.now, with_values, out);
+  } else {
+    append_key(sdk::view(event.now.key), out);
+  }
+  if (event.prev != nullptr) {
+    out->append(",\"prev\":");
+    append_item(*event.prev, with_values, out);
+  }
+  if (event.origin != nullptr) append_origin(*event.origin, out);
+  if ((event.flags & KVS_EVENT_MORE) != 0) out->append(",\"more\":true");
+  out->push_back('}');
+}
+
 void append_change(WatchFormat format, const kvs_event& event, std::string* out) {
   if (format == WatchFormat::kEvents) {
     out->append("event: ").append(type_of(event)).push_back('\n');
@@ -62,7 +62,7 @@ void append_change(WatchFormat format, const kvs_event& event, std::string* out)
     if ((event.flags & KVS_EVENT_MORE) == 0) append_id(event.revision, out);
     out->append("data: ");
   }
-  append_document(event, out);
+  append_change_object(event, true, out);
   if (format == WatchFormat::kEvents) out->append("\n\n");
   if (format == WatchFormat::kLines) out->push_back('\n');
 }

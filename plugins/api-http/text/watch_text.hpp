@@ -18,6 +18,8 @@ enum class WatchFormat : uint8_t {
 
 // All functions append to `out`.
 
+// Appends one change as a JSON object.
+void append_change_object(const kvs_event& event, bool with_values, std::string* out);
 // Appends one change. For kDocument, this is an array element without a comma.
 void append_change(WatchFormat format, const kvs_event& event, std::string* out);
 // Reports that all changes up to `revision` were delivered. Not valid for kDocument.

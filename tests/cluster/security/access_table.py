@@ -55,6 +55,7 @@ API = {
     "POST /txn": Row(WRITE, sends({"then": [PUT_OPERATION]})),
     # A user without the permission gets 207, with 403 for each operation.
     "POST /batch": Row(WRITE, sends({"operations": [PUT_OPERATION, PUT_OPERATION | {"key": "k/x"}]})),
+    "GET /history": Row(READ, at("/history?prefix=k/")),
     "GET /watch": Row(READ, at("/watch?prefix=k/&from_revision=1&wait=1m")),
 
     "POST /leases": Row(USER, sends({"ttl": "1h"}), "lease.grant"),
@@ -241,6 +242,7 @@ GRPC = service(
     # A user without the permission gets an error for each operation.
     Batch=Row(WRITE, fields(operations=[NATIVE_PUT])),
     Watch=Row(READ, fields(range=KEYS, from_revision=2)),
+    History=Row(READ, fields(range=KEYS)),
     GrantLease=Row(USER, fields(ttl_ms=3_600_000)),
     KeepAlive=Row(LEASE_OWNER, lambda s: {"id": s.lease()}),
     GetLease=Row(LEASE_READER, lambda s: {"id": s.lease()}),

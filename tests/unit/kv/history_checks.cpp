@@ -2,6 +2,7 @@
 
 #include "kv/read/reader.hpp"
 #include "kv/watch/change_reader.hpp"
+#include "kv/watch/history_reader.hpp"
 #include "support/paging.hpp"
 
 namespace kvstore::kv::test {
@@ -36,6 +37,9 @@ class PastCheck {
       check_page(r, *at);
     }
     check_changes();
+    check_history(random_range());
+    for (const char* key : {"a", "b\xff", "c", "absent"})
+      check_history({Range::Kind::kKey, key, {}});
     return out_;
   }
 
@@ -136,6 +140,47 @@ class PastCheck {
     CHECK(read_changes(*view_, {model_.watchable - 1, 0}, options, take).status().code() ==
           Code::kCompacted);
     out_.refused++;
+  }
+
+  // Returns the changes that the query must deliver, oldest first.
+  std::vector<ModelChange> history_of(const HistoryQuery& query) const {
+    std::vector<ModelChange> changes;
+    for (ModelChange change : model_.all_changes) {
+      if (!Model::inside(query.range, change.key) || change.revision < query.from_revision ||
+          change.revision >= query.before.revision)
+        continue;
+      if (change.revision <= model_.compacted && query.range.kind == Range::Kind::kKey)
+        changes.clear();
+      if (change.revision < model_.watchable) {
+        if (query.range.kind != Range::Kind::kKey || !change.has_after) continue;
+        change.before.reset();
+        change.origin = change.kept_origin;
+      }
+      changes.push_back(std::move(change));
+    }
+    return changes;
+  }
+
+  void check_history(const Range& range) {
+    HistoryQuery query{.range = range, .with_prev = below_(2) == 0};
+    if (below_(3) == 0) query.from_revision = model_.watchable + below_(3);
+    if (below_(3) == 0) query.before.revision = model_.compacted + 1 + below_(10);
+    std::vector<ModelChange> expected = history_of(query);
+    const auto take = [&](const ChangeView& change) {
+      if (below_(4) == 0) return false;
+      REQUIRE(!expected.empty());
+      check_change(expected.back(), change, query.with_prev);
+      expected.pop_back();
+      return true;
+    };
+    for (;;) {
+      const Result<HistoryPage> page = read_history(*view_, query, take);
+      REQUIRE_MESSAGE(page, page.status().to_string());
+      CHECK(page->oldest_revision == model_.watchable);
+      if (!page->next) break;
+      query.before = *page->next;
+    }
+    CHECK(expected.empty());
   }
 
   void check_change(const ModelChange& expected, const ChangeView& change, bool with_prev) {

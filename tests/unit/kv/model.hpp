@@ -39,6 +39,7 @@ struct ModelChange {
   // The version before ended with this revision: the key was deleted, or created again.
   bool deleted = false;
   Origin origin = {};
+  Origin kept_origin = {};  // after a compaction
 
   uint64_t cost() const { return change_cost(key, before ? before->bytes().size() : 0); }
 };
@@ -111,6 +112,7 @@ class Model {
   uint64_t compacted = 0;
   uint64_t watchable = 1;           // the oldest revision whose changes can be read
   std::deque<ModelChange> changes;  // not removed yet, in order
+  std::vector<ModelChange> all_changes;
   std::deque<ModelRequest> requests;
   std::vector<Values> past = {Values()};  // by revision; never forgets
 
@@ -347,7 +349,10 @@ class Model {
         change.deleted = !change.has_after || after->second.create_revision == revision;
       }
       if (level_ >= kOriginLevel) change.origin = origin_;
-      if (change.before || change.has_after) changes.push_back(std::move(change));
+      if (level_ >= kVersionOriginLevel) change.kept_origin = origin_;
+      if (!change.before && !change.has_after) continue;
+      all_changes.push_back(change);
+      changes.push_back(std::move(change));
     }
   }
 

@@ -90,7 +90,7 @@ TEST_CASE_FIXTURE(FullSource, "a base with a malformed pair is refused") {
   check_refused(kTableUser, "", data.tables.at(kTableUser).at("k"));
   check_refused(kTableSystem, "machine", std::nullopt);
   check_refused(kTableSystem, "machine", encode_machine({kRevisionMax + 1}));
-  check_refused(kTableSystem, "feature", encode_feature(kMirrorLevel + 1));
+  check_refused(kTableSystem, "feature", encode_feature(kFeatureLevelMax + 1));
   const std::string base = base_of(data);
   check_refused(base + base);
   check_refused(base.substr(0, base.size() - 1));

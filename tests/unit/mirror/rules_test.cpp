@@ -1,5 +1,6 @@
 // Goal: a standby has the access rules of its source, but its operator is never locked out.
 // Method: the source changes its rules, which reach the standby through the feed or in a base.
+#include "kv/watch/history_reader.hpp"
 #include "unit/mirror/site.hpp"
 
 namespace kvstore::kv::test {
@@ -72,6 +73,21 @@ TEST_CASE_FIXTURE(Guarded, "a standby with its own rules copies nothing about us
   CHECK(read_namespaces(*b.view()).value() == std::vector<Namespace>{{"k", 1, 0, 2, 6}});
   for (const LeaseChange& lease : b.machine->take_lease_changes().changes) CHECK(lease.owner == 0);
   b.must(rules_change(1, Mode::kOn, app_role(auth::kRead)));
+}
+
+TEST_CASE_FIXTURE(Guarded, "versions in a standby with its own rules name no user of the source") {
+  a.must(sample_rules(Mode::kOn));
+  a.must(put_once("k", 0));
+  a.must(Compact{a.machine->revision(), kCompactChangesMax});
+  b.follow(a, false, {"peer", "peer.example", {}, {}, /*own_rules=*/true});
+  const auto origin_in = [](auto& site) {
+    Origin origin;
+    const auto take = [&](const ChangeView& change) { return origin = change.origin, true; };
+    REQUIRE(read_history(*site.view(), {{Range::Kind::kKey, "k", {}}}, take));
+    return origin;
+  };
+  REQUIRE(origin_in(a).user != 0);
+  CHECK((origin_in(b) == Origin{origin_in(a).time_ms}));
 }
 
 TEST_CASE_FIXTURE(Guarded, "a source without root may use the numbers of the standby's root") {

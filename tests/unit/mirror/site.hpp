@@ -28,7 +28,9 @@ inline Txn put_once(const std::string& id, uint64_t known_revision) {
 }
 
 struct Site : Machine {
-  explicit Site(const Limits& lowered = {}) : Machine(lowered) { must(RaiseLevel{kMirrorLevel}); }
+  explicit Site(const Limits& lowered = {}) : Machine(lowered) {
+    must(RaiseLevel{kFeatureLevelMax});
+  }
 
   std::unique_ptr<View> view() { return store.open_view().value(); }
   MirrorState state() const { return *machine->mirror(); }

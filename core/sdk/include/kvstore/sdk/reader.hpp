@@ -12,6 +12,11 @@
 
 namespace kvstore::sdk {
 
+struct HistoryPage {
+  std::string cursor;            // of the next page; empty: this is the last
+  uint64_t oldest_revision = 0;  // all changes from here on are retained
+};
+
 // A consistent view of the store, which the destructor closes.
 //
 // The methods may block on the disk, and throw EngineError: CANCELLED once the reader has been open
@@ -73,6 +78,19 @@ class Reader {
     call_engine(engine_->count, raw_.get(), &range, &count);
     return count;
   }
+  // Calls sink(const kvs_event&) for one page of changes, newest first.  Sets the struct_size of
+  // the options.  Throws UNSUPPORTED on a host before ABI 1.5.
+  template <typename Sink>
+  HistoryPage history(kvs_history_options options, Sink sink) const {
+    if (!KVS_HAS(engine_, history))
+      throw EngineError(KVS_E_UNSUPPORTED, "the host is too old to read the history");
+    options.struct_size = sizeof options;
+    Delivery<Sink> delivery{sink};
+    uint64_t oldest = 0;
+    delivery.template run<KVS_E_END>(engine_->history, raw_.get(), &options, delivery.on_event,
+                                     &delivery, delivery.on_cursor, &oldest);
+    return {std::move(delivery.cursor), oldest};
+  }
   // Throws unless the user may read the whole range.
   void check_readable(const kvs_range& range) const {
     scan(range, KVS_OP_KEYS_ONLY, 1, 1, [](const kvs_item&) { return true; });
@@ -114,6 +132,15 @@ class Reader {
         self.failure = std::current_exception();
       }
       return KVS_E_END;
+    }
+    static kvs_status on_event(void* context, const kvs_event* event) noexcept {
+      auto& self = *static_cast<Delivery*>(context);
+      try {
+        self.sink(*event);
+      } catch (...) {
+        self.failure = std::current_exception();
+      }
+      return self.failure ? KVS_E_END : KVS_OK;
     }
     static kvs_status on_cursor(void* context, const kvs_slice* key) noexcept {
       auto& self = *static_cast<Delivery*>(context);

@@ -1,0 +1,66 @@
+// GET /api/v1/history: one page of the changes of a key or a range, newest first.
+#include <algorithm>
+
+#include "handlers/kv_list.hpp"
+#include "handlers/kv_read.hpp"
+#include "handlers/range_params.hpp"
+#include "handlers/routes.hpp"
+#include "text/json_text.hpp"
+#include "text/watch_text.hpp"
+
+namespace kvstore::http {
+namespace {
+
+constexpr uint64_t kDefaultHistoryLimit = 100;
+
+Response history_response(const Reader& reader, const kvs_history_options& options) {
+  Response response;
+  std::string& out = response.body;
+  uint64_t count = 0;
+  out.append("{\"events\":[");
+  const sdk::HistoryPage page = reader.history(options, [&](const kvs_event& event) {
+    if (count++ != 0) out.push_back(',');
+    append_change_object(event, (options.flags & KVS_OP_KEYS_ONLY) == 0, &out);
+  });
+  out.append("],\"oldest_revision\":");
+  append_number(page.oldest_revision, &out);
+  append_page_end(reader.revision(), count, page.cursor, &out);
+  response.revision = reader.revision();
+  response.term = reader.term();
+  return response;
+}
+
+Task<> handle_history(Context& context, const Request& request, Exchange& exchange) {
+  const Params params(request.query, {"key", "prefix", "start", "end", "from_revision", "limit",
+                                      "cursor", "prev", "keys_only", KVS_HTTP_READ_PARAMS});
+  const Target target = parse_target(context, params);
+  const uint64_t limit_max = context.config.max_list_items;
+  kvs_history_options options{};
+  options.range = target.to_abi();
+  options.from_revision = params.unsigned_integer("from_revision").value_or(0);
+  options.bytes_max = kPageBytes;
+  options.limit =
+      params.unsigned_integer("limit").value_or(std::min(kDefaultHistoryLimit, limit_max));
+  if (options.limit == 0 || options.limit > limit_max)
+    throw bad_request("parameter \"limit\" must be 1.." + std::to_string(limit_max));
+  if (const std::string* cursor = params.text("cursor")) options.cursor = sdk::slice(*cursor);
+  if (params.boolean("prev", false)) options.flags |= KVS_OP_PREV;
+  if (params.boolean("keys_only", false)) options.flags |= KVS_OP_KEYS_ONLY;
+
+  const kvs_call call = make_call(context, request, params);
+  const kvs_read_options read = parse_read_options(params, context.config.default_read);
+  Response response;
+  const auto list = [&](const Reader& reader) { response = history_response(reader, options); };
+  co_await api::read(exchange, call, read, std::ref(list));
+  exchange.respond(std::move(response));
+}
+
+}  // namespace
+
+void add_history_routes(Router* router) {
+  Route history{Method::kGet, "/api/v1/history", RouteClass::kData, "history", handle_history};
+  history.may_wait = read_may_wait;
+  router->add(history);
+}
+
+}  // namespace kvstore::http
