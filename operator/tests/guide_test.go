@@ -53,6 +53,7 @@ func TestGuide(t *testing.T) {
 	s.follow(page, "Restore")
 	s.healthy()
 	load.verifyStored()
+	s.awaitBackup("kv")
 	s.follow(page, "Checking the result")
 	claims := s.claims()
 	s.kubectl("delete", "-f", "deploy/kubernetes/example.yaml")
