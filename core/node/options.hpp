@@ -1,4 +1,4 @@
-// Tunables of a node; the config file's keys and defaults are in config/README.md.
+// Tunables of a node; the config file's keys and defaults are in docs/configuration.md.
 #pragma once
 
 #include <cstdint>

@@ -11,7 +11,7 @@ namespace kvstore::host {
 // - 1: failed to start, or stopped because of an error.
 // - 2: usage or configuration error.
 //
-// SIGHUP reloads the configuration. config/README.md lists the keys that take effect.
+// SIGHUP reloads the configuration. docs/configuration.md lists the keys that take effect.
 int run_daemon(const std::vector<std::string>& arguments);
 
 }  // namespace kvstore::host

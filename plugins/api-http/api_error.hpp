@@ -1,4 +1,4 @@
-// Errors returned to clients: their HTTP status and JSON format. README.md lists the codes.
+// Errors returned to clients: their HTTP status and JSON format. docs/http-api.md lists the codes.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// The settings of authentication on one node.  config/README.md describes the keys `auth.*`.
+// The settings of authentication on one node.  docs/configuration.md describes the keys `auth.*`.
 #pragma once
 
 #include <cstdint>

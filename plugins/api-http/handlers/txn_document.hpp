@@ -1,4 +1,4 @@
-// Parses the JSON bodies of POST /txn and POST /batch. The plugin's README describes the fields.
+// Parses the JSON bodies of POST /txn and POST /batch. docs/http-api.md describes the fields.
 #pragma once
 
 #include <cstdint>

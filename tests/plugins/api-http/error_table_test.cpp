@@ -1,4 +1,4 @@
-// Goal: the README's table of errors is complete and right.
+// Goal: the table of errors in docs/http-api.md is complete and right.
 // Method: its codes are compared with those in the source and in VERBS.md; every row is triggered
 // over HTTP, once for each of its statuses.
 #include <filesystem>
@@ -51,8 +51,8 @@ Codes find_all(const std::string& text, const char* pattern) {
   return out;
 }
 
-ErrorTable table_of_readme() {
-  const std::string text = text_of(source_dir() / "plugins/api-http/README.md");
+ErrorTable table_of_manual() {
+  const std::string text = text_of(source_dir() / "docs/http-api.md");
   const std::regex row(R"(\| `(\w+)` \| ([0-9, ]+) \| (yes|no) \| [A-Z][^|]*\. \|)");
   ErrorTable out;
   for (std::sregex_iterator it(text.begin(), text.end(), row), end; it != end; ++it) {
@@ -232,7 +232,7 @@ class Producers {
 }  // namespace
 
 TEST_CASE("the table has every code of the source, and no other") {
-  const ErrorTable table = table_of_readme();
+  const ErrorTable table = table_of_manual();
   Codes documented;
   for (const auto& [code, row] : table) documented.insert(code);
   Codes used = codes_of_source("plugins/api-http");
@@ -250,7 +250,7 @@ TEST_CASE("the table has every code of the source, and no other") {
 }
 
 TEST_CASE("every row of the table, over HTTP") {
-  const ErrorTable table = table_of_readme();
+  const ErrorTable table = table_of_manual();
   const Producers producers;
   std::map<std::string, std::set<int>> seen;
   for (const Answer& answer : producers.answers) {

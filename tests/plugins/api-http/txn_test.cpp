@@ -1,4 +1,4 @@
-// Goal: a transaction over HTTP does what its document says and answers as the README says.
+// Goal: a transaction over HTTP does what its document says and answers as the manual says.
 // Method: requests against the scripted engine's store; whole responses are compared.
 #include <nlohmann/json.hpp>
 

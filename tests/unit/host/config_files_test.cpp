@@ -1,5 +1,6 @@
-// Goal: schema, C++ defaults, README table and examples of config/ agree.
+// Goal: schema, C++ defaults, docs/configuration.md and examples of config/ agree.
 // Method: the files themselves are read and compared key by key.
+#include <filesystem>
 #include <fstream>
 #include <map>
 #include <sstream>
@@ -59,8 +60,9 @@ std::string trim(std::string s) {
 }
 
 // The rows of the table of keys.
-std::map<std::string, Row> readme_rows() {
-  std::istringstream text(read("README.md"));
+std::map<std::string, Row> manual_rows() {
+  std::ifstream text(std::filesystem::path(kDir).parent_path() / "docs/configuration.md");
+  REQUIRE(text);
   std::map<std::string, Row> rows;
   bool in_table = false;
   for (std::string line; std::getline(text, line);) {
@@ -81,8 +83,8 @@ TEST_CASE("the embedded schema is the published one") {
   CHECK(Json::parse(host::config_schema()) == Json::parse(read("schema.json")));
 }
 
-TEST_CASE("the README describes every key of the schema as it is, and no other") {
-  std::map<std::string, Row> rows = readme_rows();
+TEST_CASE("the manual describes every key of the schema as it is, and no other") {
+  std::map<std::string, Row> rows = manual_rows();
   for (const auto& [key, schema] : schema_keys()) {
     CAPTURE(key);
     REQUIRE(rows.count(key) == 1);
@@ -102,7 +104,7 @@ TEST_CASE("the README describes every key of the schema as it is, and no other")
     }
     rows.erase(key);
   }
-  for (const auto& [key, unused] : rows) FAIL_CHECK("README has a key that is none: " << key);
+  for (const auto& [key, unused] : rows) FAIL_CHECK("the manual has a key that is none: " << key);
 }
 
 TEST_CASE("the defaults of the schema are those of the program") {
