@@ -17,7 +17,7 @@ FIRST_COMMANDS = ["git clone REPOSITORY_URL kvstore && cd kvstore\nscripts/run-c
 
 # These pages explain concepts or rules.  All others describe a task.
 NOT_TASKS = {"architecture.md", "configuration.md", "data-model.md", "guarantees.md", "http-api.md",
-             "input-formats.md", "kubernetes-resources.md", "write-a-plugin.md"}
+             "input-formats.md", "kubernetes-resources.md", "limits.md", "write-a-plugin.md"}
 
 
 def read(name):
