@@ -91,11 +91,11 @@ def test_commands_in_sentences_exist():
 
 
 def test_task_pages():
+    assert "](../README.md#documentation)" in read("docs/README.md"), "docs/README.md leads to no index"
     for page in pages():
         name = page.split("/")[-1]
         if not page.startswith("docs/") or name == "README.md":
             continue
-        assert f"]({name})" in read("docs/README.md"), f"docs/README.md does not list {name}"
         assert f"]({page})" in read("README.md"), f"README.md does not list {name}"
         if name not in NOT_TASKS:
             assert read(page).split("\n")[2].startswith("This page is for"), f"{page} names no audience"
