@@ -16,8 +16,9 @@ COMMAND = re.compile(r"^\s*(\$ |sudo |curl |kvstore-\w+ |etcdctl |systemctl |scr
 FIRST_COMMANDS = ["git clone REPOSITORY_URL kvstore && cd kvstore\nscripts/run-cluster\n", "scripts/test\n"]
 
 # These pages explain concepts or rules.  All others describe a task.
-NOT_TASKS = {"architecture.md", "configuration.md", "data-model.md", "guarantees.md", "http-api.md",
-             "input-formats.md", "kubernetes-resources.md", "limits.md", "write-a-plugin.md"}
+NOT_TASKS = {"architecture.md", "cli.md", "client-rules.md", "configuration.md", "cpp-library.md",
+             "data-model.md", "guarantees.md", "http-api.md", "input-formats.md",
+             "kubernetes-resources.md", "limits.md", "write-a-plugin.md"}
 
 
 def read(name):
