@@ -80,8 +80,10 @@ class Linters:
         # Folders are checked apart, because modules in different folders may have the same name.
         for number, group in enumerate(groups(self.without_tests(files), lambda f: f.parent).values()):
             # mypy does not search beside a script whose name lacks ".py".
-            yield Job("mypy", ["env", f"MYPYPATH={group[0].parent}",
-                               "/usr/bin/mypy", "--config-file", HERE / "mypy.ini",
+            mypy = ["env", f"MYPYPATH={group[0].parent}", "/usr/bin/mypy"]
+            if group[0].with_name("py.typed").exists():  # a library, with its own dependencies
+                mypy = [str(tools.python()), "-m", "mypy"]
+            yield Job("mypy", [*mypy, "--config-file", HERE / "mypy.ini",
                                f"--cache-dir={self.scratch}/mypy{number}", *group], self.root)
 
     def javascript(self) -> Iterator[Job]:

@@ -10,6 +10,8 @@ ROOT = HERE.parents[1]
 TOOLS = ROOT / "build-lint"
 
 RUFF = "0.17.8"
+# For bindings/python: what it imports, and a mypy that understands them.
+PYTHON_PACKAGES = ["aiohttp==3.14.5", "pytest==9.2.0", "mypy==2.5.0"]
 GO = "go1.26.8"
 STATICCHECK = "v0.8.2"
 
@@ -49,12 +51,20 @@ def installed(name: str, version: str, install: Callable[[Path], object]) -> Pat
     return folder
 
 
-def ruff() -> Path:
+def virtual_environment(name: str, packages: list[str]) -> Path:
     def install(folder: Path) -> None:
         output_of(["/usr/bin/python3", "-m", "venv", folder], folder)
-        output_of([folder / "bin/python", "-m", "pip", "install", f"ruff=={RUFF}"], folder)
+        output_of([folder / "bin/python", "-m", "pip", "install", *packages], folder)
 
-    return installed("ruff", RUFF, install) / "bin/ruff"
+    return installed(name, " ".join(packages), install)
+
+
+def ruff() -> Path:
+    return virtual_environment("ruff", [f"ruff=={RUFF}"]) / "bin/ruff"
+
+
+def python() -> Path:
+    return virtual_environment("python", PYTHON_PACKAGES) / "bin/python"
 
 
 def node_modules() -> Path:
@@ -66,8 +76,8 @@ def node_modules() -> Path:
     return installed("npm", (HERE / "package-lock.json").read_text(), install) / "node_modules"
 
 
-def go_environment() -> dict[str, str]:
-    """Returns the variables that put the pinned go and staticcheck on the PATH."""
+def go_toolchain() -> dict[str, str]:
+    """Returns the variables that put the pinned go on the PATH."""
     def install_go(folder: Path) -> None:
         # Go publishes its releases as modules, which even Debian's Go 1.19 downloads and verifies.
         module = f"golang.org/toolchain@v0.0.1-{GO}.linux-{architecture}"
@@ -80,7 +90,12 @@ def go_environment() -> dict[str, str]:
         ["go", "env", "GOVERSION", "GOHOSTARCH", "GOROOT"], HERE).splitlines()
     if version != GO:
         goroot = str(installed("go", GO, install_go) / "root")
-    variables = {"GOROOT": goroot, "PATH": f"{goroot}/bin:{TOOLS}/staticcheck:{os.environ['PATH']}"}
+    return {"GOROOT": goroot, "PATH": f"{goroot}/bin:{TOOLS}/staticcheck:{os.environ['PATH']}"}
+
+
+def go_environment() -> dict[str, str]:
+    """Like go_toolchain(), and also installs staticcheck."""
+    variables = go_toolchain()
     installed("staticcheck", f"{STATICCHECK} {GO}", lambda folder: output_of(
         ["go", "install", f"honnef.co/go/tools/cmd/staticcheck@{STATICCHECK}"], folder,
         GOBIN=str(folder), **variables))

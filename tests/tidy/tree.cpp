@@ -11,7 +11,7 @@ namespace fs = std::filesystem;
 
 bool is_skipped(const fs::path& relative) {
   const std::string name = relative.filename().string();
-  if (starts_with(name, ".") || name == "__pycache__") return true;
+  if (starts_with(name, ".") || name == "__pycache__" || name == "node_modules") return true;
   if (relative.has_parent_path()) return false;
   return name == "build" || starts_with(name, "build-") || name == "data";
 }

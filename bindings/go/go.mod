@@ -1,0 +1,3 @@
+module kvstore.internal/kvstore
+
+go 1.23

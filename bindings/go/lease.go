@@ -1,0 +1,72 @@
+package kvstore
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+)
+
+// Lease is renewed in the background until [Lease.Release]. Its end deletes the keys that were put
+// with it.
+type Lease struct {
+	// ID is for [WithLease].
+	ID int64
+
+	client   *Client
+	ttl      time.Duration
+	lifetime context.Context
+	end      context.CancelCauseFunc
+	renewed  atomic.Pointer[time.Time] // when the last successful request was sent
+}
+
+// Lease creates a lease, which outlives a crashed program by ttl. The context limits only this call.
+func (c *Client) Lease(ctx context.Context, ttl time.Duration) (*Lease, error) {
+	var result struct{ ID int64 }
+	grant := post("/leases", map[string]string{"ttl": duration(ttl)})
+	if err := c.run(ctx, grant, &result); err != nil {
+		return nil, err
+	}
+	l := &Lease{ID: result.ID, client: c, ttl: ttl}
+	l.lifetime, l.end = c.link(context.WithoutCancel(ctx))
+	l.renewed.Store(&grant.sent)
+	go func() { l.end(l.renew()) }()
+	return l, nil
+}
+
+// Context is cancelled when the lease is lost or released. [context.Cause] returns the reason.
+func (l *Lease) Context() context.Context { return l.lifetime }
+
+// Held is false once the lease was lost or released.
+func (l *Lease) Held() bool {
+	if time.Now().After(l.trustedUntil()) {
+		l.end(errorf("unavailable", "lease %d was not renewed in time", l.ID))
+	}
+	return l.lifetime.Err() == nil
+}
+
+// Release revokes the lease. After an error, the lease expires instead.
+func (l *Lease) Release() error {
+	l.end(ErrClosed)
+	revoke := &call{method: "DELETE", path: "/leases/" + decimal(l.ID), timeout: min(l.ttl, l.client.config.Timeout)}
+	if err := l.client.run(context.Background(), revoke, &struct{}{}); !errors.Is(err, ErrLeaseNotFound) {
+		return err
+	}
+	return nil
+}
+
+// The last tenth of the TTL allows for clock drift, and for the holder to stop.
+func (l *Lease) trustedUntil() time.Time { return l.renewed.Load().Add(l.ttl / 10 * 9) }
+
+func (l *Lease) renew() error {
+	for {
+		sleep(l.lifetime, time.Until(l.renewed.Load().Add(l.ttl/3)))
+		ctx, cancel := context.WithDeadline(l.lifetime, l.trustedUntil())
+		keepAlive := &call{method: "POST", path: "/leases/" + decimal(l.ID) + "/keepalive", timeout: l.ttl}
+		err := l.client.run(ctx, keepAlive, &struct{}{})
+		if cancel(); !l.Held() || err != nil {
+			return err
+		}
+		l.renewed.Store(&keepAlive.sent)
+	}
+}

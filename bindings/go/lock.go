@@ -1,0 +1,138 @@
+package kvstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"os"
+	"slices"
+	"time"
+)
+
+// Lock is a lock that is held, or an election that was won. Do the protected work with
+// [Lease.Context], and end it with [Lease.Release].
+type Lock struct {
+	*Lease
+	// Key is the holder's key.
+	Key string
+	// Token is the fencing token. Each later holder has a higher one.
+	Token int64
+}
+
+// Guard returns a condition for transactions that holds only while the lock does.
+func (l *Lock) Guard() Condition { return Key(l.Key).CreateRevision("=", l.Token) }
+
+// Lock waits for a lock, which outlives a crashed holder by ttl. The context limits only the wait.
+func (c *Client) Lock(ctx context.Context, name string, ttl time.Duration) (*Lock, error) {
+	host, _ := os.Hostname()
+	return c.Campaign(ctx, name, fmt.Appendf(nil, "%s pid %d", host, os.Getpid()), ttl)
+}
+
+// Campaign waits to win an election. It is a [Client.Lock], whose value the others read with
+// [Client.Leader].
+func (c *Client) Campaign(ctx context.Context, name string, value []byte, ttl time.Duration) (*Lock, error) {
+	for {
+		lease, err := c.Lease(ctx, ttl)
+		if err == nil {
+			lock := &Lock{Lease: lease, Key: name + "/" + decimal(lease.ID)}
+			if err = lock.acquire(ctx, name, value); err == nil {
+				return lock, nil
+			}
+			_ = lease.Release() // or it expires
+		}
+		if ctx.Err() != nil || !errors.Is(err, ErrLeaseNotFound) && !c.outlasts(err) {
+			return nil, err
+		}
+		pause(ctx, 0)
+	}
+}
+
+// Leader returns the item of an election's leader or a lock's holder, or [ErrNotFound].
+func (c *Client) Leader(ctx context.Context, name string) (Item, error) {
+	queue, _, err := c.queue(ctx, name)
+	if err == nil && len(queue) == 0 {
+		err = errorf("not_found", "%q has no leader", name)
+	}
+	if err != nil {
+		return Item{}, err
+	}
+	return queue[0], nil
+}
+
+// Observe yields the [Client.Leader] now, and whenever it has changed. Without a leader, that is
+// the zero Item. An error is the last element.
+func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[Item, error] {
+	return sequence(func(visit func(Item) error) error {
+		reported := Item{ModRevision: -1}
+		return c.followQueue(ctx, name, func(queue []Item) (_ Keys, err error) {
+			if leader := append(queue, Item{})[0]; leader.Key != reported.Key || leader.ModRevision != reported.ModRevision {
+				reported, err = leader, visit(leader)
+			}
+			return Prefix(name + "/"), err
+		})
+	})
+}
+
+func (l *Lock) acquire(ctx context.Context, name string, value []byte) error {
+	own, err := l.client.Put(ctx, l.Key, value, WithLease(l.ID))
+	if err != nil {
+		return err
+	}
+	l.Token = own.CreateRevision
+	waiting, decide := context.WithCancel(l.lifetime)
+	defer decide()
+	go func() {
+		l.end(l.client.followQueue(l.lifetime, name, func(queue []Item) (Keys, error) {
+			isOwn := func(item Item) bool { return item.Key == own.Key && item.CreateRevision == own.CreateRevision }
+			switch place := slices.IndexFunc(queue, isOwn); place {
+			case -1:
+				return nil, errorf("lease_not_found", "the key %q was deleted", own.Key)
+			case 0:
+				decide()
+				return Key(own.Key), nil
+			default:
+				return Key(queue[place-1].Key), nil
+			}
+		}))
+	}()
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-waiting.Done():
+	}
+	if !l.Held() {
+		return context.Cause(l.lifetime)
+	}
+	return nil
+}
+
+// followQueue reads the queue again whenever the keys that visit has returned change.
+func (c *Client) followQueue(ctx context.Context, name string, visit func([]Item) (Keys, error)) error {
+	for {
+		queue, revision, err := c.queue(ctx, name)
+		var keys Keys
+		if err == nil {
+			keys, err = visit(queue)
+		}
+		if err == nil {
+			err = c.waitForChange(ctx, keys, revision)
+		}
+		if err != nil && !errors.Is(err, ErrCompacted) && !c.outlasts(err) {
+			return err
+		}
+	}
+}
+
+// queue returns the holder and the waiters in order. etcd's clients write the lease in hexadecimal.
+func (c *Client) queue(ctx context.Context, name string) (queue []Item, revision int64, err error) {
+	revision, err = c.list(ctx, name+"/", linearizable(), func(item Item) error {
+		if item.Lease != 0 && (item.Key == name+"/"+decimal(item.Lease) || item.Key == fmt.Sprintf("%s/%x", name, item.Lease)) {
+			queue = append(queue, item)
+		}
+		return nil
+	})
+	slices.SortStableFunc(queue, func(a, b Item) int { return cmp.Compare(a.CreateRevision, b.CreateRevision) })
+	return queue, revision, err
+}

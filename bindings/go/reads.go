@@ -1,0 +1,225 @@
+package kvstore
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"iter"
+	"net/url"
+	"strings"
+)
+
+const stallsMax = 5
+
+// ReadOption changes a read. A call fails if an option does not apply to it.
+type ReadOption func(url.Values)
+
+// AtRevision reads an earlier state. It fails with [ErrCompacted] if that is gone.
+func AtRevision(revision int64) ReadOption {
+	return func(query url.Values) { query.Set("revision", decimal(revision)) }
+}
+
+// KeysOnly omits the values of a list or a history.
+func KeysOnly() ReadOption { return func(query url.Values) { query.Set("keys_only", "true") } }
+
+// Reverse lists the keys in descending order.
+func Reverse() ReadOption { return func(query url.Values) { query.Set("reverse", "true") } }
+
+// Get returns the item of a key, or [ErrNotFound].
+func (c *Client) Get(ctx context.Context, key string, options ...ReadOption) (Item, error) {
+	return c.get(ctx, key, c.read(options))
+}
+
+// GetJSON is like [Client.Get], and also decodes the value into target.
+func (c *Client) GetJSON(ctx context.Context, key string, target any, options ...ReadOption) (Item, error) {
+	item, err := c.Get(ctx, key, options...)
+	if err != nil {
+		return item, err
+	}
+	return item, json.Unmarshal(item.Value, target)
+}
+
+// Download writes the value of a key to target in bounded memory, and returns its size.
+func (c *Client) Download(ctx context.Context, key string, target io.Writer, options ...ReadOption) (int64, error) {
+	return c.download(ctx, key, target, c.read(options))
+}
+
+// Count returns the number of keys with a prefix.
+func (c *Client) Count(ctx context.Context, prefix string, options ...ReadOption) (int, error) {
+	query := selecting(Prefix(prefix), c.read(options))
+	query.Set("count_only", "true")
+	var result struct{ Count int }
+	err := c.run(ctx, get("/kv", query), &result)
+	return result.Count, err
+}
+
+// List yields the items with a prefix in the order of their keys, all from one revision. An error
+// is the last element.
+func (c *Client) List(ctx context.Context, prefix string, options ...ReadOption) iter.Seq2[Item, error] {
+	return sequence(func(visit func(Item) error) error {
+		_, err := c.list(ctx, prefix, c.read(options), visit)
+		return err
+	})
+}
+
+// History yields the retained changes of a key or a prefix, newest first. An error is the last
+// element.
+func (c *Client) History(ctx context.Context, keys Keys, options ...ReadOption) iter.Seq2[Change, error] {
+	return sequence(func(visit func(Change) error) error {
+		var replaced int64
+		return c.pages(ctx, "/history", selecting(keys, c.read(options)), func(page *page) error {
+			for _, event := range page.Events {
+				// The version that a compaction kept is readable only at a later revision.
+				revision := event.Revision
+				if revision < page.Oldest {
+					revision = cmp.Or(replaced, page.Revision+1) - 1
+				}
+				if err := c.fetchValue(ctx, &event, revision); err != nil {
+					return err
+				}
+				if err := visit(event.change()); err != nil {
+					return err
+				}
+				replaced = event.Revision
+			}
+			return nil
+		})
+	})
+}
+
+var errStopped = errors.New("the loop has ended")
+
+func sequence[T any](produce func(visit func(T) error) error) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		err := produce(func(element T) error {
+			if !yield(element, nil) {
+				return errStopped
+			}
+			return nil
+		})
+		if err != nil && err != errStopped {
+			yield(*new(T), err)
+		}
+	}
+}
+
+func keyPath(key string) string { return "/kv/" + strings.ReplaceAll(url.PathEscape(key), ".", "%2E") }
+
+func linearizable() url.Values { return url.Values{"consistency": {"linearizable"}} }
+
+// pinned changes a query to read at a revision. Any node that has reached it can serve it.
+func pinned(query url.Values, revision int64) url.Values {
+	query.Set("revision", decimal(revision))
+	query.Set("min_revision", decimal(revision))
+	query.Set("consistency", "stale")
+	query.Del("max_staleness")
+	return query
+}
+
+func (c *Client) read(options []ReadOption) url.Values {
+	query := url.Values{}
+	if c.config.Consistency != "" {
+		query.Set("consistency", string(c.config.Consistency))
+	}
+	if c.config.MaxStaleness != 0 {
+		query.Set("max_staleness", duration(c.config.MaxStaleness))
+	}
+	for _, option := range options {
+		option(query)
+	}
+	return query
+}
+
+func (c *Client) get(ctx context.Context, key string, query url.Values) (Item, error) {
+	var result wireItem
+	err := c.run(ctx, get(keyPath(key), query), &result)
+	return result.item(), err
+}
+
+type page struct {
+	Items, Events []wireItem
+	Cursor        string
+	Revision      int64
+	Oldest        int64 `json:"oldest_revision"`
+}
+
+func (c *Client) pages(ctx context.Context, path string, query url.Values, visit func(*page) error) error {
+	for {
+		var page page
+		if err := c.run(ctx, get(path, query), &page); err != nil {
+			return err
+		}
+		if err := visit(&page); err != nil || page.Cursor == "" {
+			return err
+		}
+		pinned(query, page.Revision).Set("cursor", page.Cursor)
+	}
+}
+
+func (c *Client) list(ctx context.Context, prefix string, query url.Values, visit func(Item) error) (revision int64, err error) {
+	err = c.pages(ctx, "/kv", selecting(Prefix(prefix), query), func(page *page) error {
+		revision = page.Revision
+		for _, item := range page.Items {
+			if err := c.fetchValue(ctx, &item, revision); err != nil {
+				return err
+			}
+			if err := visit(item.item()); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return revision, err
+}
+
+// fetchValue reads a value that was too large for its page or stream.
+func (c *Client) fetchValue(ctx context.Context, item *wireItem, revision int64) error {
+	if item.OmittedBytes == 0 {
+		return nil
+	}
+	var value bytes.Buffer
+	_, err := c.download(ctx, item.item().Key, &value, pinned(url.Values{}, revision))
+	item.Value = value.Bytes()
+	return err
+}
+
+func (c *Client) download(ctx context.Context, key string, target io.Writer, query url.Values) (int64, error) {
+	query.Set("raw", "true")
+	sink := &checkedSink{target: target}
+	for stalls := 0; stalls < stallsMax; stalls++ {
+		var body stream
+		call, before := get(keyPath(key), query), sink.written
+		if err := c.run(ctx, call, &body); err != nil {
+			return sink.written, err
+		}
+		_, err := io.CopyN(io.Discard, &body, before)
+		if err == nil {
+			_, err = io.Copy(sink, &body)
+		}
+		if body.close(); err == nil || sink.err != nil || ctx.Err() != nil {
+			return sink.written, err
+		}
+		if sink.written > before {
+			stalls = 0
+		}
+		pinned(query, numberIn(body.Header, "X-Kvstore-Revision"))
+		c.cluster.demote(call.server)
+	}
+	return sink.written, errorf("unavailable", "the download keeps breaking after %d bytes", sink.written)
+}
+
+// checkedSink tells the errors of the target from those of the server.
+type checkedSink struct {
+	target  io.Writer
+	written int64
+	err     error
+}
+
+func (s *checkedSink) Write(data []byte) (n int, _ error) {
+	n, s.err = s.target.Write(data)
+	s.written += int64(n)
+	return n, s.err
+}

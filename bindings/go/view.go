@@ -1,0 +1,134 @@
+package kvstore
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"maps"
+	"sync"
+)
+
+// View is a copy of the keys with a prefix that follows their changes, a whole revision at a time.
+// During an outage it keeps its last state. It is safe for concurrent use. Do not change the
+// values of its items.
+type View struct {
+	client   *Client
+	prefix   string
+	lifetime context.Context
+	end      context.CancelCauseFunc
+
+	mutex    sync.RWMutex
+	items    map[string]Item
+	revision int64
+	changed  chan struct{} // closed and replaced at each change
+}
+
+// View reads the keys with a prefix, and keeps the copy current until [View.Close]. The context
+// limits only the first read.
+func (c *Client) View(ctx context.Context, prefix string) (*View, error) {
+	v := &View{client: c, prefix: prefix, changed: make(chan struct{})}
+	if err := v.load(ctx); err != nil {
+		return nil, err
+	}
+	v.lifetime, v.end = c.link(context.Background())
+	go v.follow()
+	return v, nil
+}
+
+// Close stops following the changes.
+func (v *View) Close() { v.end(ErrClosed) }
+
+// Err is nil while the view follows the changes. Otherwise it is the reason, such as
+// [ErrPermissionDenied].
+func (v *View) Err() error { return context.Cause(v.lifetime) }
+
+// Get returns the item of a whole key, including the prefix, without a request.
+func (v *View) Get(key string) (Item, bool) {
+	v.mutex.RLock()
+	defer v.mutex.RUnlock()
+	item, exists := v.items[key]
+	return item, exists
+}
+
+// Snapshot returns all items by key, and their revision.
+func (v *View) Snapshot() (map[string]Item, int64) {
+	v.mutex.RLock()
+	defer v.mutex.RUnlock()
+	return maps.Clone(v.items), v.revision
+}
+
+// Updates yields a snapshot now, and after changes. A slow reader skips to the newest state. The
+// last element is the error of the context or of [View.Err].
+func (v *View) Updates(ctx context.Context) iter.Seq2[map[string]Item, error] {
+	return sequence(func(visit func(map[string]Item) error) error {
+		for v.Err() == nil {
+			v.mutex.RLock()
+			items, changed := maps.Clone(v.items), v.changed
+			v.mutex.RUnlock()
+			if err := visit(items); err != nil {
+				return err
+			}
+			select {
+			case <-changed:
+			case <-v.lifetime.Done():
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+		return v.Err()
+	})
+}
+
+func (v *View) publish(revision int64, apply func()) {
+	v.mutex.Lock()
+	defer v.mutex.Unlock()
+	apply()
+	close(v.changed)
+	v.revision, v.changed = revision, make(chan struct{})
+}
+
+func (v *View) load(ctx context.Context) error {
+	items := map[string]Item{}
+	revision, err := v.client.list(ctx, v.prefix, linearizable(), func(item Item) error {
+		items[item.Key] = item
+		return nil
+	})
+	if err == nil {
+		v.publish(revision, func() { v.items = items })
+	}
+	return err
+}
+
+func (v *View) follow() {
+	err := v.applyChanges()
+	for errors.Is(err, ErrCompacted) || v.client.outlasts(err) {
+		pause(v.lifetime, 0)
+		if err = v.load(v.lifetime); err == nil {
+			err = v.applyChanges()
+		}
+	}
+	if v.end(err); !errors.Is(v.Err(), ErrClosed) {
+		v.client.config.Logger.Error("a view has stopped", "prefix", v.prefix, "error", err)
+	}
+}
+
+func (v *View) applyChanges() error {
+	var pending []Change
+	apply := func() {
+		for _, change := range pending {
+			if v.items[change.Key] = change.Item; change.Deleted {
+				delete(v.items, change.Key)
+			}
+		}
+		pending = nil
+	}
+	for change, err := range v.client.Watch(v.lifetime, Prefix(v.prefix), FromRevision(v.revision+1)) {
+		if err != nil {
+			return err
+		}
+		if pending = append(pending, change); !change.More {
+			v.publish(change.Revision, apply)
+		}
+	}
+	return nil
+}

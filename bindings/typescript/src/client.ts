@@ -1,0 +1,204 @@
+import { type Call, Caller, post } from "./caller.js";
+import { ConditionFailedError, LeaseNotFoundError } from "./errors.js";
+import { Lease, Lock, readQueue, waitForQueue } from "./leases.js";
+import { type ClientOptions, headerValue, settingsOf } from "./options.js";
+import type { Platform } from "./platform.js";
+import { LINEARIZABLE, Reads } from "./reads.js";
+import { pause, until } from "./signals.js";
+import { type Operation, type Result, resultOf, type Txn, type TxnResult } from "./txn.js";
+import {
+  type CallOptions, type Change, type DeleteOptions, Item, type Keys, type LeaseOptions, type ListOptions,
+  type PutOptions, type ReadOptions, type Source, type Value, type WatchOptions, type WriteOptions,
+} from "./types.js";
+import { View } from "./view.js";
+import {
+  checkKey, duration, keyPath, type Query, selector, valueBytes, type WireItem, type WirePage, type WireResult,
+} from "./wire.js";
+
+/** The calls of `Client`, which are the same on all platforms. */
+export class BaseClient {
+  readonly #caller: Caller;
+  readonly #platform: Platform;
+  readonly #read: Query;
+
+  /** @internal */
+  constructor(options: ClientOptions, platform: Platform) {
+    const settings = settingsOf(options, platform);
+    this.#platform = platform;
+    this.#caller = new Caller(settings, platform.connect(settings.tls));
+    this.#read = { consistency: options.consistency, max_staleness: duration(options.maxStalenessMs) };
+  }
+
+  /** Ends all calls, watches and views. Leases and locks that are still held will expire. */
+  close(): void {
+    this.#caller.close();
+  }
+
+  /** Returns the item of a key, or undefined if it does not exist. */
+  get(key: string, { revision, signal }: ReadOptions = {}): Promise<Item | undefined> {
+    return new Reads(this.#caller, signal).get(key, { ...this.#read, revision });
+  }
+
+  /** Stores a value, and returns the new version. */
+  async put(key: string, value: Value, options: PutOptions = {}): Promise<Item> {
+    const bytes = valueBytes(value);
+    return new Item(await this.#put(key, bytes, options), bytes);
+  }
+
+  /** Deletes a key or a prefix, and returns the number of deleted keys. */
+  async delete(keys: Keys, options: DeleteOptions = {}): Promise<number> {
+    const target = typeof keys === "string" ? { path: keyPath(keys) } : { path: "/kv", query: selector(keys) };
+    const call = { method: "DELETE", ...target, headers: conditions(options), ...this.#write(options) };
+    return (await this.#caller.run<{ deleted: number }>(call)).deleted;
+  }
+
+  /**
+   * Stores what `change` returns for the current item, and keeps the key's lease or TTL.
+   * After a conflicting write, it calls `change` again. An exception from it ends the update.
+   */
+  async update(key: string, change: (current: Item | undefined) => Value | Promise<Value>,
+    { signal }: CallOptions = {}): Promise<Item> {
+    for (let conflicts = 0; ; await pause(conflicts++, signal)) {
+      const old = await new Reads(this.#caller, signal).get(key, LINEARIZABLE);
+      const value = await change(old);
+      try {
+        return await this.put(key, value, { ifRevision: old?.modRevision ?? 0, ttlMs: old?.ttlMs, lease: old?.lease, signal });
+      } catch (error) {
+        if (!(error instanceof ConditionFailedError)) throw error;
+      }
+    }
+  }
+
+  /** Yields the items with a prefix in the order of their keys, all from one revision. */
+  async* list(prefix: string, { revision, keysOnly, reverse, signal }: ListOptions = {}): AsyncGenerator<Item> {
+    const reads = new Reads(this.#caller, signal);
+    const query = { ...this.#read, ...selector({ prefix }), revision, keys_only: keysOnly, reverse };
+    for await (const page of reads.pages("/kv", query)) {
+      for (const item of page.items) yield reads.item(item, page.revision);
+    }
+  }
+
+  /** Returns the number of keys with a prefix. */
+  async count(prefix: string, { revision, signal }: ReadOptions = {}): Promise<number> {
+    const query = { ...this.#read, ...selector({ prefix }), revision, count_only: true };
+    return (await new Reads(this.#caller, signal).run<WirePage>("/kv", query)).count;
+  }
+
+  /** Atomically runs `then` if all conditions hold, and `else` if not. */
+  async txn({ if: compares, ...branches }: Txn, options: WriteOptions = {}): Promise<TxnResult> {
+    const operations = [...branches.then ?? [], ...branches.else ?? []];
+    const { succeeded, revision, results } = await this.#caller.run<TxnResult & { results: WireResult[] }>(
+      post("/txn", { compares, ...branches }, this.#write(options, operations)));
+    return { succeeded, revision, results: (results as WireResult[]).map((result) => resultOf(result)) };
+  }
+
+  /** Runs up to 1,000 operations on single keys. Each may fail alone: check its `error`. */
+  async batch(operations: Operation[], options: WriteOptions = {}): Promise<Result[]> {
+    if (operations.length === 0) return [];
+    const call = post("/batch", { operations }, this.#write(options, operations));
+    const { results } = await this.#caller.run<{ results: WireResult[] }>(call);
+    return results.map((result) => resultOf(result, call.mayHaveHappened, call.idempotencyKey));
+  }
+
+  /** Like `put()`, for a value such as a `Blob` that need not fit into memory. The result has no value. */
+  async upload(key: string, source: Source, options: PutOptions = {}): Promise<Item> {
+    if (!Number.isSafeInteger(source.size)) throw new TypeError("the source must be a Blob or { size, stream }");
+    return new Item(await this.#put(key, source, options));
+  }
+
+  /** Yields a value in pieces. A missing key throws a `KvstoreError` with the code "not_found". */
+  download(key: string, { revision, signal }: ReadOptions = {}): AsyncGenerator<Uint8Array> {
+    return new Reads(this.#caller, signal).download(key, { ...this.#read, revision });
+  }
+
+  /** Yields the retained changes of a key or a prefix, newest first. */
+  async* history(keys: Keys, { revision, signal }: ReadOptions = {}): AsyncGenerator<Change> {
+    const reads = new Reads(this.#caller, signal);
+    let replaced: number | undefined;
+    for await (const page of reads.pages("/history", { ...this.#read, ...selector(keys), revision })) {
+      for (const event of page.events) {
+        // The version that a compaction kept is readable only at a later revision.
+        const isKept = event.revision < page.oldest_revision;
+        yield reads.change(event, isKept ? (replaced ?? page.revision + 1) - 1 : event.revision);
+        replaced = event.revision;
+      }
+    }
+  }
+
+  /** Yields each change once and in order, also across outages. Throws `CompactedError` if some are gone. */
+  watch(keys: Keys, { fromRevision, signal }: WatchOptions = {}): AsyncGenerator<Change> {
+    return new Reads(this.#caller, signal).watch(keys, fromRevision);
+  }
+
+  /** Reads the keys with a prefix, and keeps the copy current until its `close()`. */
+  async view(prefix: string, { signal }: CallOptions = {}): Promise<View> {
+    return new View(this.#caller, prefix, await new Reads(this.#caller, signal).snapshot(prefix));
+  }
+
+  /** Creates a lease, and renews it until its `release()`. */
+  lease(options: LeaseOptions = {}): Promise<Lease> {
+    return this.#grant(Lease, options);
+  }
+
+  /** Waits for a lock, and holds it until its `release()`. */
+  lock(name: string, options: LeaseOptions = {}): Promise<Lock> {
+    return this.campaign(name, this.#platform.identity(), options);
+  }
+
+  /** Waits to win an election. It is a `lock()`, whose value the others read with `leader()`. */
+  async campaign(name: string, value: Value, options: LeaseOptions = {}): Promise<Lock> {
+    for (const { signal } = options; ; await pause(0, signal)) {
+      let lock: Lock | undefined;
+      try {
+        lock = await this.#grant(Lock, options);
+        const own = await this.put(`${checkKey(name)}/${lock.id}`, value, { lease: lock.id, signal });
+        await until(lock.acquire(this.#caller, name, own), signal);
+        return lock;
+      } catch (error) {
+        await lock?.release();
+        if (!(error instanceof LeaseNotFoundError)) this.#caller.outlast(error, signal);
+      }
+    }
+  }
+
+  /** Returns the item of an election's leader or a lock's holder, or undefined if there is none. */
+  async leader(name: string, { signal }: CallOptions = {}): Promise<Item | undefined> {
+    return (await readQueue(this.#caller, name, signal)).queue[0];
+  }
+
+  /** Yields the `leader()` now, and whenever it has changed. */
+  async* observe(name: string, { signal }: CallOptions = {}): AsyncGenerator<Item | undefined> {
+    for (let reported = ""; ;) {
+      const { queue: [leader], revision } = await waitForQueue(this.#caller, name, signal);
+      const state = `${leader?.key} ${leader?.modRevision}`;
+      if (state !== reported) yield leader;
+      reported = state;
+      await new Reads(this.#caller, signal).waitForChange({ prefix: `${name}/` }, revision);
+    }
+  }
+
+  #write({ idempotencyKey, signal }: WriteOptions, operations?: Operation[]): Partial<Call> {
+    if (operations?.every(({ op }) => op === "get" || op === "range")) return { signal };
+    return { signal, idempotencyKey: headerValue("the idempotency key", idempotencyKey || this.#platform.randomId()) };
+  }
+
+  #put(key: string, body: Uint8Array | Source, options: PutOptions): Promise<WireItem> {
+    const query = { ttl: duration(options.ttlMs), lease: options.lease };
+    // With the type of a JSON file, the server would expect its own document.
+    const headers = { ...conditions(options), "Content-Type": "application/octet-stream" };
+    return this.#caller.run({ method: "PUT", path: keyPath(key), query, body, headers, ...this.#write(options) });
+  }
+
+  async #grant<T>(Kind: new (...args: ConstructorParameters<typeof Lease>) => T, options: LeaseOptions): Promise<T> {
+    const { ttlMs = 15_000, signal } = options, call = post("/leases", { ttl: duration(ttlMs) }, { signal });
+    const { id } = await this.#caller.run<{ id: number }>(call);
+    return new Kind(this.#caller, BigInt(id), ttlMs, call.sent!);
+  }
+}
+
+function conditions({ ifRevision, ifAbsent }: PutOptions): Record<string, string> {
+  const headers: Record<string, string> = {};
+  if (ifRevision !== undefined && ifRevision !== 0) headers["If-Match"] = `"${ifRevision}"`;
+  if (ifAbsent || ifRevision === 0) headers["If-None-Match"] = "*";
+  return headers;
+}

@@ -1,0 +1,80 @@
+// Runs the calls on standard input with the TypeScript library. See ../README.md.
+import assert from "node:assert";
+import { appendFileSync, createReadStream, statSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
+import { createInterface } from "node:readline";
+import { setTimeout } from "node:timers/promises";
+
+import { Client, key as keyNamed, KvstoreError, op, UnauthenticatedError } from "kvstore-client";
+
+const kv = new Client({ timeoutMs: process.argv[2] * 1000, readNearest: "KVSTORE_ZONE" in process.env });
+const show = (item) => `${item.key}=${item.text}`;
+let lock;
+
+function showChange({ revision, key, item, time, user = "" }) {
+  assert(time.getFullYear() > 2000);
+  return `${revision} ${item ? show(item) : key} ${user}`.trim();
+}
+
+async function collect(elements, convert, count) {
+  const result = [];
+  for await (const element of elements) if (result.push(await convert(element)) === count) break;
+  return result;
+}
+
+async function inParallel(count, work) {
+  await Promise.all(Array.from({ length: 16 }, async () => {
+    for (let i = 0; i < count; i++) await work();
+  }));
+}
+
+const calls = {
+  get: async ({ key, revision }) => (await kv.get(key, { revision: revision || undefined }))?.text ?? false,
+  put: async ({ key, value }) => (await kv.put(key, value)).modRevision,
+  swap: async ({ key, value, revision }) => (await kv.put(key, value, { ifRevision: revision })).modRevision,
+  async create({ key, value }) {
+    const done = await kv.txn({ if: [keyNamed(key).absent()], then: [op.put(key, value)], else: [op.get(key)] });
+    return done.succeeded || done.results[0].items[0].text;
+  },
+  batch: async ({ key, count }) =>
+    (await kv.batch(Array.from({ length: count }, (_, i) => op.put(key + i, "x")))).filter(({ error }) => error).length,
+  list: ({ key }) => collect(kv.list(key), show),
+  count: ({ key }) => kv.count(key),
+  delete_each: async ({ key }) =>
+    (await collect(kv.list(key, { keysOnly: true }), (item) => kv.delete(item.key))).filter(Boolean).length,
+  delete_prefix: ({ key }) => kv.delete({ prefix: key }),
+  history: ({ key }) => collect(kv.history(key), showChange),
+  watch: ({ key, revision, count }) =>
+    collect(kv.watch({ prefix: key }, { fromRevision: revision || undefined }), showChange, count),
+  async view({ key, value }) {
+    const view = await kv.view(key);
+    for await (const items of view.updates()) if (items.has(value)) return [...items.values()].map(show).sort();
+  },
+  upload: async ({ key, value }) =>
+    (await kv.upload(key, { size: statSync(value).size, stream: () => createReadStream(value) })).modRevision,
+  download: ({ key, value }) => writeFile(value, kv.download(key)),
+  lock: async ({ key, value, ttl }) => (lock = await kv.campaign(key, value, { ttlMs: ttl * 1000 })).token,
+  guarded_put: async ({ key, value }) => (await kv.txn({ if: [lock.guard], then: [op.put(key, value)] })).succeeded,
+  wait_lost: () => lock.lost.then(() => !lock.held),
+  unlock: () => lock.release(),
+  leader: async ({ key }) => (await kv.leader(key))?.text ?? false,
+  increment: ({ key, count }) => inParallel(count, () => kv.update(key, (item) => ({ json: (item?.json() ?? 0) + 1 }))),
+  contend: ({ key, value, count }) => inParallel(count, async () => {
+    const turn = await kv.lock(key);
+    appendFileSync(value, `${turn.token}\n`);
+    await setTimeout(5);
+    appendFileSync(value, `${turn.token}\n`);
+    await turn.release();
+  }),
+};
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const step = JSON.parse(line);
+  try {
+    console.log(JSON.stringify({ returns: await calls[step.call](step) ?? true }));
+  } catch (error) {
+    if (!(error instanceof KvstoreError)) throw error;
+    const fails = error instanceof UnauthenticatedError ? "unauthenticated" : error.code;
+    console.log(JSON.stringify({ fails, message: error.message }));
+  }
+}

@@ -1,0 +1,7 @@
+module driver
+
+go 1.23
+
+require kvstore.internal/kvstore v0.0.0
+
+replace kvstore.internal/kvstore => ../../../../bindings/go
