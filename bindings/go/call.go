@@ -23,8 +23,9 @@ import (
 )
 
 const (
-	mib        = 1 << 20
-	firstPause = 50 * time.Millisecond
+	mib          = 1 << 20
+	revisionMark = ";revision="
+	firstPause   = 50 * time.Millisecond
 )
 
 var errSilent = errors.New("no response in time")
@@ -93,16 +94,34 @@ func (c *Client) budget(ctx context.Context) time.Duration {
 	return c.config.Timeout
 }
 
+// revision returns that of the cluster. Every user may read an empty range.
+func (c *Client) revision(ctx context.Context) (int64, error) {
+	var page page
+	err := c.run(ctx, get("/kv", url.Values{"start": {"0"}, "end": {"0"}, "consistency": {"linearizable"}}), &page)
+	return page.Revision, err
+}
+
 // run decodes the response into result, or leaves it open if that is a *stream.
 func (c *Client) run(ctx context.Context, call *call, result any) error {
 	if !isVisible(call.idempotencyKey) {
 		return invalid("the idempotency key must consist of visible ASCII characters")
 	}
-	_, call.revision = c.cluster.known()
+	key, suffix, _ := strings.Cut(call.idempotencyKey, revisionMark)
+	if revision, err := strconv.ParseInt(cmp.Or(suffix, "0"), 10, 64); err == nil && revision > 0 && key != "" {
+		call.idempotencyKey, call.revision, call.mayHaveHappened = key, revision, true
+	} else if call.idempotencyKey != "" {
+		// With an old revision, the cluster could not tell whether a retry is safe.
+		if c.cluster.isRevisionOld() {
+			if _, err := c.revision(ctx); err != nil {
+				return err
+			}
+		}
+		_, call.revision = c.cluster.known()
+	}
 	err := c.runRounds(ctx, call, result)
 	// A failed condition is the stored result of all attempts.
 	if err != nil && call.mayHaveHappened && !errors.Is(err, ErrConditionFailed) {
-		return unknownOutcome(err, call.idempotencyKey)
+		return unknownOutcome(err, call)
 	}
 	return err
 }
@@ -114,7 +133,7 @@ func (c *Client) runRounds(ctx context.Context, call *call, result any) (err err
 	call.seeksLeader = call.idempotencyKey != "" && call.size < mib && c.cluster.beginSearch()
 	failures := map[string]string{}
 	for round := 0; time.Now().Before(deadline) && c.interruption(ctx) == nil; round++ {
-		isAllForeign := true
+		areAllWrong, code := true, ""
 		for _, call.server = range c.order(ctx, c.config.ReadNearest && call.method == "GET") {
 			if call.path != loginPath {
 				if call.token, err = c.token(ctx, deadline); err != nil {
@@ -137,14 +156,14 @@ func (c *Client) runRounds(ctx context.Context, call *call, result any) (err err
 				return c.exhausted(ctx, timeout, failures)
 			default:
 				failures[call.server] = call.server + ": " + failure.Message
-				isAllForeign = isAllForeign && failure.Code == "wrong_cluster"
+				areAllWrong, code = areAllWrong && failure.isWrongServer, failure.Code
 				if failure.Code != "not_leader" {
 					c.cluster.demote(call.server)
 				}
 			}
 		}
-		if id, _ := c.cluster.known(); isAllForeign {
-			return errorf("wrong_cluster", "no server belongs to the cluster %s", id)
+		if areAllWrong {
+			return &Error{Code: code, Message: join(failures)}
 		}
 		call.seeksLeader = false
 		pause(ctx, round)
@@ -152,8 +171,12 @@ func (c *Client) runRounds(ctx context.Context, call *call, result any) (err err
 	return c.exhausted(ctx, timeout, failures)
 }
 
+func join(failures map[string]string) string {
+	return strings.Join(slices.Sorted(maps.Values(failures)), "; ")
+}
+
 func (c *Client) exhausted(ctx context.Context, timeout time.Duration, failures map[string]string) error {
-	reasons := strings.Join(slices.Sorted(maps.Values(failures)), "; ")
+	reasons := join(failures)
 	switch err := c.interruption(ctx); {
 	case err == nil:
 		return errorf("unavailable", "no success within %v: %s", timeout.Round(time.Millisecond), reasons)
@@ -173,8 +196,9 @@ func (c *Client) attempt(ctx context.Context, call *call, limit time.Duration, r
 	// net/http itself repeats a request whose connection broke.
 	call.mayHaveHappened = call.mayHaveHappened || isWrite && sends > 1
 	isOurs := err == nil && c.cluster.observe(response.Header)
+	isSuccess := isOurs && response.StatusCode < 300 && response.Header.Get("X-Kvstore-Cluster") != ""
 	open, streams := result.(*stream)
-	if streams && isOurs && response.StatusCode == http.StatusOK {
+	if streams && isSuccess {
 		*open = stream{response, watchdog, c.config.Timeout, cancel}
 		return nil
 	}
@@ -183,7 +207,11 @@ func (c *Client) attempt(ctx context.Context, call *call, limit time.Duration, r
 	if err == nil {
 		defer response.Body.Close()
 		body.Grow(int(min(response.ContentLength, 4*mib)) + bytes.MinRead)
-		_, err = body.ReadFrom(response.Body)
+		var source io.Reader = response.Body
+		if response.ContentLength > 0 { // otherwise it may be endless
+			source = &stream{response, watchdog, limit, cancel}
+		}
+		_, err = body.ReadFrom(source)
 	}
 	switch {
 	case err != nil:
@@ -191,14 +219,15 @@ func (c *Client) attempt(ctx context.Context, call *call, limit time.Duration, r
 		return retry("", cmp.Or(context.Cause(ctx), err).Error())
 	case !isOurs:
 		call.mayHaveHappened = call.mayHaveHappened || isWrite && response.StatusCode != http.StatusMisdirectedRequest
-		return retry("wrong_cluster", "it belongs to another cluster")
+		id, _ := c.cluster.known()
+		return &Error{Code: "wrong_cluster", Message: "it is not of the cluster " + id, retries: true, isWrongServer: true}
 	case response.StatusCode == http.StatusMultiStatus:
 		if failure := temporaryFailureInBatch(body.Bytes()); failure != nil {
 			call.mayHaveHappened = isWrite
 			return failure
 		}
 	}
-	if response.StatusCode < 300 && !streams && json.Unmarshal(body.Bytes(), result) == nil {
+	if isSuccess && json.Unmarshal(body.Bytes(), result) == nil {
 		return nil
 	}
 	return c.refusal(call, response.StatusCode, body.Bytes())
@@ -245,16 +274,17 @@ func (c *Client) refusal(call *call, status int, body []byte) *Error {
 	var document struct{ Error wireError }
 	e := &document.Error
 	if json.Unmarshal(body, &document) != nil || e.Committed == "" {
-		*e = wireError{Code: fmt.Sprint("http_", status), Retryable: status == http.StatusTooManyRequests,
-			Message: fmt.Sprintf("HTTP %d, not from kvstore's HTTP API", status)}
-		if status >= 300 && status < 500 {
-			e.Committed = "no"
-		}
+		isRefused := status >= 300 && status < 500
+		call.mayHaveHappened = call.mayHaveHappened || call.idempotencyKey != "" && !isRefused
+		failure := retry(fmt.Sprint("http_", status), fmt.Sprintf("HTTP %d, not from kvstore's HTTP API", status))
+		failure.isWrongServer = isRefused && status != http.StatusTooManyRequests
+		return failure
 	}
 	switch {
 	case e.Code == "request_too_old":
-		e.Retryable = !call.mayHaveHappened
-		_, call.revision = c.cluster.known()
+		if e.Retryable = !call.mayHaveHappened; e.Retryable {
+			_, call.revision = c.cluster.known()
+		}
 	case e.Committed != "no":
 		e.Retryable, call.mayHaveHappened = true, call.idempotencyKey != ""
 	case status == http.StatusUnauthorized && c.config.User != "" && call.token != "" && !call.hasLoggedInAgain:

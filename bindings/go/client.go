@@ -31,7 +31,7 @@ func New(config Config) (*Client, error) {
 	}
 	transport, err := newTransport(config)
 	if err != nil {
-		return nil, invalid("cannot use the TLS folder %s: %v", config.TLS, err)
+		return nil, invalid("cannot use the TLS folder %s: %v", config.TLSDir, err)
 	}
 	c := &Client{config: config, root: "/api/v1", transport: transport,
 		cluster: cluster{id: config.Cluster, revision: 1},

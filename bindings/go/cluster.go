@@ -13,6 +13,7 @@ import (
 
 const (
 	learnedServersMax = 16
+	revisionAgeMax    = 10 * time.Second
 	probeInterval     = 30 * time.Second
 	probeTimeout      = time.Second
 	unreachable       = time.Hour
@@ -26,7 +27,7 @@ type cluster struct {
 	learned                      []string
 	revision, term, searchedTerm int64
 	distances                    map[string]time.Duration
-	probeAt                      time.Time
+	probeAt, heardAt             time.Time
 }
 
 func without(servers []string, server string) []string {
@@ -70,6 +71,12 @@ func (c *cluster) known() (id string, revision int64) {
 	return c.id, c.revision
 }
 
+func (c *cluster) isRevisionOld() bool {
+	c.Lock()
+	defer c.Unlock()
+	return time.Since(c.heardAt) > revisionAgeMax
+}
+
 // beginSearch returns true once in each term, for the write that looks for the leader.
 func (c *cluster) beginSearch() bool {
 	c.Lock()
@@ -84,7 +91,8 @@ func (c *cluster) observe(header http.Header) bool {
 	c.Lock()
 	defer c.Unlock()
 	id := cmp.Or(header.Get("X-Kvstore-Cluster"), c.id)
-	if c.id = cmp.Or(c.id, id); id == c.id {
+	if c.id = cmp.Or(c.id, id); id == c.id && header.Get("X-Kvstore-Revision") != "" {
+		c.heardAt = time.Now()
 		c.revision = max(c.revision, numberIn(header, "X-Kvstore-Revision"))
 		c.term = max(c.term, numberIn(header, "X-Kvstore-Term"))
 	}

@@ -28,8 +28,8 @@ type Config struct {
 	Servers []string
 	// Timeout limits a request with all its retries. The default is 15 s.
 	Timeout time.Duration
-	// TLS is a folder with ca.crt, and optionally client.crt, client.key and crl.pem.
-	TLS string
+	// TLSDir is a folder with ca.crt, and optionally client.crt, client.key and crl.pem.
+	TLSDir string
 	// Token is a service key or a session token.
 	Token string
 	// User and Password are for a login, which the client renews.
@@ -57,7 +57,7 @@ func (c *Config) complete() (err error) {
 		c.Servers = strings.Split(cmp.Or(c.variable("SERVER"), "127.0.0.1:8081"), ",")
 	}
 	c.Timeout = cmp.Or(c.Timeout, 15*time.Second)
-	c.TLS = cmp.Or(c.TLS, c.variable("TLS"))
+	c.TLSDir = cmp.Or(c.TLSDir, c.variable("TLS"))
 	c.Keyspace = cmp.Or(c.Keyspace, c.variable("KEYSPACE"))
 	c.Cluster = strings.ToLower(cmp.Or(c.Cluster, c.variable("CLUSTER")))
 	c.Zone = cmp.Or(c.Zone, c.variable("ZONE"))
@@ -80,6 +80,8 @@ func (c *Config) complete() (err error) {
 		return invalid("a login needs both a user and a password")
 	case !isVisible(c.Token + c.Cluster):
 		return invalid("the token and the cluster's id must consist of visible ASCII characters")
+	case c.MaxStaleness != 0 && c.Consistency != Stale:
+		return invalid("MaxStaleness needs the Consistency Stale")
 	case c.Timeout < time.Millisecond || c.Timeout > 24*time.Hour:
 		return invalid("the timeout is %v, but must be from 1ms to 24h", c.Timeout)
 	}
@@ -118,7 +120,7 @@ func (c *Config) serverURL(address string) (string, error) {
 	}
 	if !strings.Contains(address, "://") {
 		scheme := "http://"
-		if c.TLS != "" {
+		if c.TLSDir != "" {
 			scheme = "https://"
 		}
 		address = scheme + address

@@ -10,12 +10,13 @@ type Error struct {
 	// Message describes the failure for people.
 	Message string
 	// IdempotencyKey is set if the outcome is unknown. Repeat the call with [IdempotencyKey] to
-	// complete the write, or to learn its result.
+	// complete the write, or to learn its result. After [Client.Update], read the key instead.
 	IdempotencyKey string
 
-	status  int
-	retries bool // another attempt may succeed
-	cause   error
+	status        int
+	retries       bool // another attempt may succeed
+	isWrongServer bool // only another server can help
+	cause         error
 }
 
 // The kinds of errors, for [errors.Is].
@@ -50,13 +51,13 @@ func errorf(code, format string, args ...any) *Error {
 func retry(code, message string) *Error { return &Error{Code: code, Message: message, retries: true} }
 
 // The result does not match the kind of err, which would say that nothing has happened.
-func unknownOutcome(err error, idempotencyKey string) error {
+func unknownOutcome(err error, call *call) error {
 	message := err.Error()
 	if known, ok := err.(*Error); ok {
 		message, err = known.Message, known.cause
 	}
 	return &Error{Code: "unknown_outcome", Message: "the write may have happened: " + message,
-		IdempotencyKey: idempotencyKey, cause: err}
+		IdempotencyKey: call.idempotencyKey + revisionMark + decimal(call.revision), cause: err}
 }
 
 type wireError struct {

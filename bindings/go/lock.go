@@ -17,12 +17,12 @@ type Lock struct {
 	*Lease
 	// Key is the holder's key.
 	Key string
-	// Token is the fencing token. Each later holder has a higher one.
-	Token int64
+	// FencingToken is higher for each later holder.
+	FencingToken int64
 }
 
 // Guard returns a condition for transactions that holds only while the lock does.
-func (l *Lock) Guard() Condition { return Key(l.Key).CreateRevision("=", l.Token) }
+func (l *Lock) Guard() Condition { return Key(l.Key).CreateRevision("=", l.FencingToken) }
 
 // Lock waits for a lock, which outlives a crashed holder by ttl. The context limits only the wait.
 func (c *Client) Lock(ctx context.Context, name string, ttl time.Duration) (*Lock, error) {
@@ -40,7 +40,7 @@ func (c *Client) Campaign(ctx context.Context, name string, value []byte, ttl ti
 			if err = lock.acquire(ctx, name, value); err == nil {
 				return lock, nil
 			}
-			_ = lease.Release() // or it expires
+			lock.abandon()
 		}
 		if ctx.Err() != nil || !errors.Is(err, ErrLeaseNotFound) && !c.outlasts(err) {
 			return nil, err
@@ -75,12 +75,22 @@ func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[Item, error
 	})
 }
 
+// abandon leaves the queue. An outage must not hold up a caller that has given up.
+func (l *Lock) abandon() {
+	releasing, finish := context.WithTimeout(context.Background(), time.Second)
+	go func() {
+		defer finish()
+		_ = l.Release() // or it expires
+	}()
+	<-releasing.Done()
+}
+
 func (l *Lock) acquire(ctx context.Context, name string, value []byte) error {
 	own, err := l.client.Put(ctx, l.Key, value, WithLease(l.ID))
 	if err != nil {
 		return err
 	}
-	l.Token = own.CreateRevision
+	l.FencingToken = own.CreateRevision
 	waiting, decide := context.WithCancel(l.lifetime)
 	defer decide()
 	go func() {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"iter"
 	"net/url"
@@ -15,18 +16,18 @@ import (
 const stallsMax = 5
 
 // ReadOption changes a read. A call fails if an option does not apply to it.
-type ReadOption func(url.Values)
+type ReadOption struct{ name, value string }
 
 // AtRevision reads an earlier state. It fails with [ErrCompacted] if that is gone.
 func AtRevision(revision int64) ReadOption {
-	return func(query url.Values) { query.Set("revision", decimal(revision)) }
+	return ReadOption{"revision", decimal(revision)}
 }
 
 // KeysOnly omits the values of a list or a history.
-func KeysOnly() ReadOption { return func(query url.Values) { query.Set("keys_only", "true") } }
+func KeysOnly() ReadOption { return ReadOption{"keys_only", "true"} }
 
 // Reverse lists the keys in descending order.
-func Reverse() ReadOption { return func(query url.Values) { query.Set("reverse", "true") } }
+func Reverse() ReadOption { return ReadOption{"reverse", "true"} }
 
 // Get returns the item of a key, or [ErrNotFound].
 func (c *Client) Get(ctx context.Context, key string, options ...ReadOption) (Item, error) {
@@ -39,7 +40,10 @@ func (c *Client) GetJSON(ctx context.Context, key string, target any, options ..
 	if err != nil {
 		return item, err
 	}
-	return item, json.Unmarshal(item.Value, target)
+	if err := json.Unmarshal(item.Value, target); err != nil {
+		return item, fmt.Errorf("kvstore: the value of %q: %w", key, err)
+	}
+	return item, nil
 }
 
 // Download writes the value of a key to target in bounded memory, and returns its size.
@@ -128,7 +132,7 @@ func (c *Client) read(options []ReadOption) url.Values {
 		query.Set("max_staleness", duration(c.config.MaxStaleness))
 	}
 	for _, option := range options {
-		option(query)
+		query.Set(option.name, option.value)
 	}
 	return query
 }
@@ -136,6 +140,9 @@ func (c *Client) read(options []ReadOption) url.Values {
 func (c *Client) get(ctx context.Context, key string, query url.Values) (Item, error) {
 	var result wireItem
 	err := c.run(ctx, get(keyPath(key), query), &result)
+	if errors.Is(err, ErrNotFound) {
+		err = errorf("not_found", "the key %q does not exist", key)
+	}
 	return result.item(), err
 }
 

@@ -19,10 +19,10 @@ func newTransport(config Config) (*http.Transport, error) {
 	dialer := &net.Dialer{Timeout: config.Timeout}
 	transport := &http.Transport{DialContext: dialer.DialContext, TLSHandshakeTimeout: config.Timeout,
 		MaxIdleConnsPerHost: 256, IdleConnTimeout: 30 * time.Second, DisableCompression: true}
-	if config.TLS == "" {
+	if config.TLSDir == "" {
 		return transport, nil
 	}
-	folder, err := filepath.Abs(config.TLS)
+	folder, err := filepath.Abs(config.TLSDir)
 	if err == nil {
 		_, err = loadTLS(folder)
 	}

@@ -75,10 +75,20 @@ func List(prefix string) Op { return newOp("range", Prefix(prefix)) }
 func DeletePrefix(prefix string) Op { return newOp("delete", Prefix(prefix)) }
 
 // WithTTL returns a [Put] whose key is deleted after this time.
-func (o Op) WithTTL(ttl time.Duration) Op { return o.with("ttl", duration(ttl)) }
+func (o Op) WithTTL(ttl time.Duration) Op {
+	if ttl == 0 {
+		return o
+	}
+	return o.with("ttl", duration(ttl))
+}
 
 // WithLease returns a [Put] whose key is deleted when the lease with this id ends.
-func (o Op) WithLease(id int64) Op { return o.with("lease", id) }
+func (o Op) WithLease(id int64) Op {
+	if id == 0 {
+		return o
+	}
+	return o.with("lease", id)
+}
 
 func (o Op) with(name string, value any) Op {
 	fields := map[string]any{}
@@ -169,7 +179,7 @@ func (w wireResult) of(call *call) Result {
 	if e := w.Error; e != nil && e.Code != "not_found" {
 		result.Err = &Error{Code: e.Code, Message: e.Message, status: w.Status}
 		if w.Op != "get" && (call.mayHaveHappened || e.Committed != "no") {
-			result.Err = unknownOutcome(result.Err, call.idempotencyKey)
+			result.Err = unknownOutcome(result.Err, call)
 		}
 	}
 	return result

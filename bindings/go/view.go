@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"maps"
+	"strings"
 	"sync"
 )
 
@@ -42,19 +43,25 @@ func (v *View) Close() { v.end(ErrClosed) }
 // [ErrPermissionDenied].
 func (v *View) Err() error { return context.Cause(v.lifetime) }
 
-// Get returns the item of a whole key, including the prefix, without a request.
-func (v *View) Get(key string) (Item, bool) {
+// Get returns the item of a whole key, including the prefix, without a request. The error is
+// [ErrNotFound] or that of [View.Err].
+func (v *View) Get(key string) (Item, error) {
+	if !strings.HasPrefix(key, v.prefix) {
+		return Item{}, invalid("%q is outside the view: pass the whole key, with %q", key, v.prefix)
+	}
 	v.mutex.RLock()
 	defer v.mutex.RUnlock()
-	item, exists := v.items[key]
-	return item, exists
+	if item, exists := v.items[key]; exists || v.Err() != nil {
+		return item, v.Err()
+	}
+	return Item{}, ErrNotFound
 }
 
-// Snapshot returns all items by key, and their revision.
-func (v *View) Snapshot() (map[string]Item, int64) {
+// Snapshot returns all items by key, their revision, and [View.Err].
+func (v *View) Snapshot() (map[string]Item, int64, error) {
 	v.mutex.RLock()
 	defer v.mutex.RUnlock()
-	return maps.Clone(v.items), v.revision
+	return maps.Clone(v.items), v.revision, v.Err()
 }
 
 // Updates yields a snapshot now, and after changes. A slow reader skips to the newest state. The

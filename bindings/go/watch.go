@@ -114,15 +114,3 @@ func (w *watch) deliver(ctx context.Context, event *wireItem, visit func(Change)
 	}
 	return visit(event.change())
 }
-
-// revision asks for the cluster's revision in a way that the permission for the keys allows.
-func (w *watch) revision(ctx context.Context) (int64, error) {
-	query := url.Values{"consistency": {"linearizable"}, "limit": {"1"}, "keys_only": {"true"}}
-	call := get("/kv", selecting(w.keys, query))
-	if query.Has("key") {
-		call.path = "/history"
-	}
-	var page page
-	err := w.run(ctx, call, &page)
-	return page.Revision, err
-}

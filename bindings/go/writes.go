@@ -136,7 +136,7 @@ func (c *Client) DeletePrefix(ctx context.Context, prefix string, options ...Wri
 	return result.Deleted, err
 }
 
-// Update stores what change returns for the current item, and keeps the key's lease or TTL. A
+// Update stores what change returns for the current item, with the key's lease or full TTL. A
 // missing key has the zero Item. After a conflicting write, it calls change again. An error from
 // change ends the update.
 func (c *Client) Update(ctx context.Context, key string, change func(Item) ([]byte, error)) (Item, error) {

@@ -7,10 +7,11 @@ import socket
 import threading
 import time
 
-REQUEST = re.compile(rb"(GET|PUT|POST|DELETE) /api/\S*")
+REQUEST = re.compile(rb"(GET|PUT|POST|DELETE) /api/(.+\r\n)+")
 TOO_OLD = json.dumps({"error": {"code": "request_too_old", "message": "forgotten", "retryable": False,
                                 "committed": "unknown"}}).encode()
-REPLACEMENTS = {"gateway": (b"502", b"<html>"), "too_old": (b"410", TOO_OLD)}
+REPLACEMENTS = {"gateway": (b"502", b"<html>"), "too_old": (b"410", TOO_OLD), "foreign_ok": (b"200", b'{"a": 1}'),
+                "foreign_refusal": (b"404", b"<html>")}
 
 
 class Proxies(contextlib.ExitStack):
@@ -19,7 +20,7 @@ class Proxies(contextlib.ExitStack):
     def __init__(self, nodes):
         super().__init__()
         self.faults = []  # (text in the request, kind, bytes); each is used once
-        self.requests = []  # (node, method and target)
+        self.requests = []  # (node, request line and header)
         self.chance, self.broken = 0, 0  # of a lost response; the number of those
         self._mutex = threading.Lock()
         self._listeners = {node.name: self.enter_context(socket.create_server(("127.0.0.1", 0))) for node in nodes}
@@ -70,8 +71,8 @@ def _pass_responses(server, client, fault):
                 status, body = REPLACEMENTS[kind]
                 return client.sendall(b"HTTP/1.1 %s No\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s"
                                       % (status, len(body), body))
-            if kind == "freeze":
-                _repeat_heartbeat(server, client, data)
+            if kind in ("freeze", "endless"):
+                _repeat_heartbeat(client, re.search(rb"X-Kvstore-Cluster.*\n", data)[0] if kind == "freeze" else b"")
             client.sendall(data[:left])
             if kind:
                 fault[1] = max(0, left - len(data))
@@ -79,12 +80,10 @@ def _pass_responses(server, client, fault):
                 return
 
 
-def _repeat_heartbeat(server, client, data):
-    while not (progress := re.search(rb'\{"type":"progress".*\n', data)):
-        data += server.recv(1 << 16)
-    client.sendall(b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n")
+def _repeat_heartbeat(client, header):
+    client.sendall(b"HTTP/1.1 200 OK\r\nConnection: close\r\n%s\r\n" % header)
     while True:
-        client.sendall(progress[0])
+        client.sendall(b'{"type":"progress","revision":1}\n')
         time.sleep(0.1)
 
 

@@ -1,16 +1,20 @@
 """The blocking client.  It runs the asyncio client on a thread, which also renews the leases."""
 import asyncio
+import atexit
+import inspect
 import os
 import queue
 import selectors
 import sys
 import threading
 import weakref
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager
-from functools import wraps
-from typing import Concatenate, ParamSpec, Self, TypeVar
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, AsyncExitStack, contextmanager
+from functools import update_wrapper
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
+from ._blocks import F, needs_with
 from ._client import AsyncClient
 from ._leases import AsyncLease, AsyncLock
 from ._options import Options
@@ -22,6 +26,22 @@ T = TypeVar("T")
 W = TypeVar("W")
 
 
+class _Threads(ThreadPoolExecutor):
+    """Resolves names and reads files.  A real pool stops when the main thread returns."""
+
+    def submit(self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+        def run() -> None:
+            try:
+                future.set_result(work(*args, **kwargs))
+            except Exception as error:
+                future.set_exception(error)
+
+        future: Future[T] = Future()
+        future.set_running_or_notify_cancel()
+        threading.Thread(target=run, daemon=True).start()
+        return future
+
+
 class _Loop:
     """The event loop of all blocking clients in a process."""
 
@@ -29,8 +49,10 @@ class _Loop:
         # A forked child shares an epoll instance, and would remove the parent's sockets from it.
         selector = getattr(selectors, "PollSelector", selectors.SelectSelector)()
         self._loop, self._pid = asyncio.SelectorEventLoop(selector), os.getpid()
-        self._inherited: list[AsyncClient] = []
-        threading.Thread(target=self._loop.run_forever, name="kvstore", daemon=True).start()
+        self._loop.set_default_executor(_Threads())
+        self.clients: set[AsyncClient] = set()
+        self._thread = threading.Thread(target=self._loop.run_forever, name="kvstore", daemon=True)
+        self._thread.start()
 
     def is_usable(self) -> bool:
         return self._pid == os.getpid() and not sys.is_finalizing()
@@ -43,6 +65,8 @@ class _Loop:
         finished: queue.SimpleQueue[asyncio.Future[T]] = queue.SimpleQueue()
         started: list[asyncio.Future[T]] = []
         self.check()
+        if threading.current_thread() is self._thread:
+            raise RuntimeError("a finalizer or a log handler must not call the blocking client")
 
         def start() -> None:
             started.append(asyncio.ensure_future(work))
@@ -69,19 +93,29 @@ class _Loop:
         except StopAsyncIteration:
             return
 
-    def close(self, client: AsyncClient) -> None:
-        """Closes a client that was dropped, or is still open at the exit."""
-        if not self.is_usable():
-            self._inherited.append(client)  # closing would disturb the parent's connections
-        elif not threading.main_thread().is_alive() and threading.current_thread().name != "kvstore":
-            self.run(client.close())
-        else:
+    def clean_up(self, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Like run(), but the garbage collector may call it on any thread."""
+        if threading.current_thread() is self._thread:
+            asyncio.run_coroutine_threadsafe(work(), self._loop)
+        elif self.is_usable():
+            self.run(work())
+
+    def drop(self, client: AsyncClient) -> None:
+        if self.is_usable():
+            self.clients.discard(client)
             asyncio.run_coroutine_threadsafe(client.close(), self._loop)
 
 
 # By process, because a fork copies no threads.
 _loops: dict[int, _Loop] = {}
 _mutexes: dict[int, threading.Lock] = {}
+
+
+@atexit.register
+def _close_clients() -> None:
+    for loop in _loops.values():
+        for client in loop.clients.copy():
+            loop.clean_up(client.close)
 
 
 class Lease:
@@ -95,7 +129,7 @@ class Lease:
     @property
     def held(self) -> bool:
         """False once it was lost or released.  It never becomes true again."""
-        return self._lease.held
+        return self._loop.is_usable() and self._lease.held
 
     def wait_lost(self, timeout: float | None = None) -> bool:
         """Waits until it is lost or released.  Returns False if it is still held at the timeout."""
@@ -103,14 +137,14 @@ class Lease:
 
 
 class Lock(Lease):
-    """A lock that is held, or an election that was won."""
+    """A lock that is held, or an election that was won.  It has `key`, `fencing_token` and `guard`."""
 
     def __init__(self, loop: _Loop, lock: AsyncLock) -> None:
         super().__init__(loop, lock)
         self.key = lock.key
         """The holder's key."""
-        self.token = lock.token
-        """The fencing token.  Each later holder has a higher one."""
+        self.fencing_token = lock.fencing_token
+        """Each later holder has a higher one."""
         self.guard = lock.guard
         """A condition for transactions that holds only while the lock does."""
 
@@ -141,39 +175,41 @@ class View:
         return self._loop.iterate(self._view.updates())
 
 
+def _described_as(method: Callable[..., Any], wrapper: F) -> F:
+    """Gives help() the text and the arguments of a method, but not its asynchronous result."""
+    signature = inspect.signature(method).replace(return_annotation=inspect.Signature.empty)
+    vars(update_wrapper(wrapper, method))["__signature__"] = signature
+    return wrapper
+
+
 def _call(method: Callable[Concatenate[AsyncClient, P], Awaitable[T]],
           ) -> Callable[Concatenate["Client", P], T]:
-    @wraps(method)
     def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
         loop, client = self._connect()
         return loop.run(method(client, *args, **kwargs))
-    return call
+    return _described_as(method, call)
 
 
 def _iterator(method: Callable[Concatenate[AsyncClient, P], AsyncGenerator[T, None]],
               ) -> Callable[Concatenate["Client", P], Iterator[T]]:
-    @wraps(method)
     def iterate(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
         loop, client = self._connect()
         yield from loop.iterate(method(client, *args, **kwargs))
-    return iterate
+    return _described_as(method, iterate)
 
 
 def _block(method: Callable[Concatenate[AsyncClient, P], AbstractAsyncContextManager[T]],
            wrapper: Callable[[_Loop, T], W],
            ) -> Callable[Concatenate["Client", P], AbstractContextManager[W]]:
     @contextmanager
-    @wraps(method)
     def block(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Iterator[W]:
         loop, client = self._connect()
-        manager = method(client, *args, **kwargs)
-        entered = loop.run(manager.__aenter__())
+        stack = AsyncExitStack()
         try:
-            yield wrapper(loop, entered)
+            yield wrapper(loop, loop.run(stack.enter_async_context(method(client, *args, **kwargs))))
         finally:
-            if loop.is_usable():
-                loop.run(manager.__aexit__(None, None, None))
-    return block
+            loop.clean_up(stack.aclose)
+    return needs_with(_described_as(method, block))
 
 
 class Client(Options):
@@ -191,8 +227,8 @@ class Client(Options):
             with _mutexes.setdefault(pid, threading.Lock()):
                 if pid not in self._clients:
                     loop = _loops[pid] = _loops.get(pid) or _Loop()
-                    client = AsyncClient._like(self)
-                    weakref.finalize(self, loop.close, client)
+                    loop.clients.add(client := AsyncClient._like(self))
+                    weakref.finalize(self, loop.drop, client).atexit = False
                     self._clients[pid] = loop, client
         return self._clients[pid]
 
@@ -222,7 +258,7 @@ class Client(Options):
     campaign = _block(AsyncClient.campaign, Lock)
 
     def update(self, key: str, change: Callable[[Item | None], Value]) -> Item:
-        """Stores what `change` returns for the current item, and keeps the key's lease or TTL.
+        """Stores what `change` returns for the current item, with the key's lease or full TTL.
 
         After a conflicting write, it calls `change` again.  An exception from it ends the update.
         """

@@ -3,6 +3,7 @@ import asyncio
 import json
 import logging
 import random
+import re
 from collections.abc import AsyncIterator, Callable, Coroutine, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -10,6 +11,7 @@ from math import inf
 from time import monotonic
 from typing import Any
 from urllib.parse import quote
+from weakref import WeakSet
 
 import aiohttp
 from yarl import URL
@@ -23,6 +25,7 @@ logger = logging.getLogger("kvstore")
 
 MIB = 1 << 20
 LEARNED_SERVERS_MAX = 16
+REVISION_AGE_MAX = 10
 PROBE_INTERVAL, PROBE_TIMEOUT = 30, 1
 NETWORK_ERRORS = (aiohttp.ClientError, aiohttp.http.HttpProcessingError, OSError)
 
@@ -61,6 +64,10 @@ class _Retry(KvstoreError):
     """An attempt failed, and another may succeed."""
 
 
+class _WrongServer(_Retry):
+    """Only another server can help."""
+
+
 class _ConnectionLost(aiohttp.ClientError):
     pass
 
@@ -90,7 +97,8 @@ class Caller:
         self._login_lock = asyncio.Lock()
         self._revision, self._term, self._searched_term = 1, 0, 0
         self._distances: dict[str, float] = {}
-        self._probe_at = -inf
+        self._probe_at = self._heard_at = -inf
+        self._streams: WeakSet[aiohttp.ClientResponse] = WeakSet()
         self._session: aiohttp.ClientSession | None = None
         self._tasks: set[asyncio.Task[None]] = set()
         self._has_succeeded = self._is_closed = False
@@ -107,6 +115,8 @@ class Caller:
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
+        for response in self._streams:
+            response.close()
         if self._session:
             await self._session.close()
 
@@ -120,20 +130,32 @@ class Caller:
         self._servers.sort(key=server.__eq__)
         self._distances.pop(server, None)
 
+    async def revision(self) -> int:
+        """Returns the cluster's revision.  Every user may read an empty range."""
+        page = await self.run(Call("GET", "/kv", {"start": 0, "end": 0, "consistency": "linearizable"}))
+        return int(page["revision"])
+
     async def run(self, call: Call) -> Any:
-        call.revision = self._revision
+        if repeated := re.fullmatch(r"(.+);revision=(\d+)", call.idempotency_key):
+            call.idempotency_key, call.revision, call.may_have_happened = repeated[1], int(repeated[2]), True
+        elif call.idempotency_key:
+            # With an old revision, the cluster could not tell whether a retry is safe.
+            if monotonic() > self._heard_at + REVISION_AGE_MAX:
+                await self.revision()
+            call.revision = self._revision
         try:
             return await self._run_rounds(call)
         except KvstoreError as error:
             # A failed condition is the stored result of all attempts.
             if call.may_have_happened and not isinstance(error, ConditionFailedError):
-                raise unknown_outcome(error, call.idempotency_key) from None
+                raise unknown_outcome(error, call.idempotency_key, call.revision) from None
             raise
 
     async def _run_rounds(self, call: Call) -> Any:
         timeout = self.timeout if call.timeout is None else call.timeout
         transfer = call.size / MIB
         deadline = monotonic() + timeout + transfer
+        share = min(timeout, self.timeout) / 3 + transfer
         seeks_leader = (bool(call.idempotency_key) and self._searched_term != self._term
                         and call.size < MIB and len(self._servers) > 1)
         if seeks_leader:
@@ -144,7 +166,7 @@ class Caller:
         while monotonic() < deadline:
             for call.server in await self._nearest() if is_near else self._servers.copy():
                 token = "" if call.path == "/auth/login" else await self._current_token(deadline)
-                if (limit := min(timeout / 3 + transfer, deadline - monotonic())) <= 0:
+                if (limit := min(share, deadline - monotonic())) <= 0:
                     break
                 try:
                     result = await self._attempt(call, token, limit, seeks_leader and rounds == 0)
@@ -157,12 +179,11 @@ class Caller:
                     self._servers.sort(key=call.server.__ne__)
                 self._has_succeeded = True
                 return result
-            if failures and all(failure.code == "wrong_cluster" for failure in failures.values()):
-                raise KvstoreError(f"no server belongs to the cluster {self._cluster}", "wrong_cluster")
+            if all(isinstance(failures.get(server), _WrongServer) for server in self._servers):
+                raise KvstoreError(_reasons(failures), failures[self._servers[0]].code)
             await pause(rounds)
             rounds += 1
-        reasons = "; ".join(f"{server}: {failure}" for server, failure in failures.items())
-        raise UnavailableError(f"no success within {timeout:.3g} s: {reasons}", "unavailable")
+        raise UnavailableError(f"no success within {timeout:.3g} s: {_reasons(failures)}", "unavailable")
 
     async def _attempt(self, call: Call, token: str, limit: float, seeks_leader: bool) -> Any:
         call.sent = monotonic()
@@ -180,13 +201,15 @@ class Caller:
             if value is not None:
                 target += f"&{name}={quote(key_bytes(str(value)), safe='')}"
         try:
-            async with asyncio.timeout(limit):
+            async with asyncio.timeout(limit) as silence:
                 response = await self._send(call.method, call.server, target, headers=headers,
                                             data=call.body() if callable(call.body) else call.body)
                 is_ours = self._observe(response.headers)
-                if call.streams and response.status == 200 and is_ours:
+                is_success = response.status < 300 and "X-Kvstore-Cluster" in response.headers
+                if call.streams and is_success and is_ours:
+                    self._streams.add(response)
                     return response
-                document = _parse(await response.read())
+                document = await _read(response, silence, limit)
         except NETWORK_ERRORS as error:
             if call.source_error:
                 raise KvstoreError(f"cannot read the value: {call.source_error}",
@@ -195,8 +218,8 @@ class Caller:
             raise _Retry(str(error) or "no response in time") from error
         if not is_ours:
             call.may_have_happened |= is_write and response.status != 421
-            raise _Retry("it belongs to another cluster", "wrong_cluster")
-        if response.status >= 300 or not document:
+            raise _WrongServer(f"it is not of the cluster {self._cluster}", "wrong_cluster")
+        if not is_success or not document:
             raise self._refusal(call, token, response.status, document.get("error"))
         for result in document["results"] if response.status == 207 else ():
             if result.get("error", {}).get("retryable"):
@@ -219,20 +242,22 @@ class Caller:
         """Returns False for the response of another cluster."""
         cluster = headers.get("X-Kvstore-Cluster", self._cluster)
         self._cluster = self._cluster or cluster
-        if cluster == self._cluster:
-            self._revision = max(self._revision, int(headers.get("X-Kvstore-Revision", 0)))
+        if cluster == self._cluster and "X-Kvstore-Revision" in headers:
+            self._heard_at = monotonic()
+            self._revision = max(self._revision, int(headers["X-Kvstore-Revision"]))
             self._term = max(self._term, int(headers.get("X-Kvstore-Term", 0)))
         return cluster == self._cluster
 
     def _refusal(self, call: Call, token: str, status: int, error: Any) -> KvstoreError:
         if not isinstance(error, dict) or "committed" not in error:
             is_refused = 300 <= status < 500
-            error = {"code": f"http_{status}", "message": f"HTTP {status}, not from kvstore's HTTP API",
-                     "retryable": status == 429, "committed": "no" if is_refused else "unknown"}
+            call.may_have_happened |= bool(call.idempotency_key) and not is_refused
+            kind = _WrongServer if is_refused and status != 429 else _Retry
+            return kind(f"HTTP {status}, not from kvstore's HTTP API", f"http_{status}")
         retries = error["retryable"]
         if error["code"] == "request_too_old":
-            retries = not call.may_have_happened
-            call.revision = self._revision
+            if retries := not call.may_have_happened:
+                call.revision = self._revision
         elif error["committed"] != "no":
             retries, call.may_have_happened = True, bool(call.idempotency_key)
         elif status == 401 and self._login and token and call.may_log_in_again:
@@ -282,18 +307,28 @@ class Caller:
     async def _probe(self, server: str) -> None:
         started, distance = monotonic(), inf
         with suppress(KvstoreError, *NETWORK_ERRORS):
-            async with asyncio.timeout(PROBE_TIMEOUT):
+            async with asyncio.timeout(PROBE_TIMEOUT) as silence:
                 response = await self._send("GET", server, "/health")
-                health = _parse(await response.read())
+                health = await _read(response, silence, PROBE_TIMEOUT)
             if response.status == 200 and health.get("role") != "host":
                 is_in_zone = not self._zone or health.get("zone") == self._zone
                 distance = monotonic() - started + (0 if is_in_zone else PROBE_TIMEOUT)
         self._distances[server] = distance
 
 
-def _parse(body: bytes) -> Document:
+def _reasons(failures: dict[str, _Retry]) -> str:
+    return "; ".join(f"{server}: {failure}" for server, failure in failures.items())
+
+
+async def _read(response: aiohttp.ClientResponse, silence: asyncio.Timeout, limit: float) -> Document:
+    pieces: list[bytes] = []
+    async with response:
+        while not response.content.at_eof():
+            if pieces and response.content_length:  # otherwise it may be endless
+                silence.reschedule(asyncio.get_running_loop().time() + limit)
+            pieces.append(await response.content.readany())
     try:
-        document = json.loads(body)
+        document = json.loads(b"".join(pieces))
     except ValueError:
         return {}
     return document if isinstance(document, dict) else {}

@@ -8,13 +8,14 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, 
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from typing import IO, Self
 
+from ._blocks import needs_with
 from ._caller import MIB, Call, pause, post
 from ._errors import (ConditionFailedError, KvstoreError, LeaseNotFoundError, error_of,
                       unknown_outcome)
 from ._leases import AsyncLease, AsyncLock, read_queue, wait_for_queue
 from ._options import Options
 from ._reads import LINEARIZABLE, Reads, key_path
-from ._txn import Condition, Get, Operation, Result, TxnResult, document_of, result_of
+from ._txn import Condition, Get, Operation, Result, TxnResult, compare_of, document_of, result_of
 from ._types import Change, Document, Item, Prefix, Value, duration, item_of, selector, value_bytes
 from ._view import AsyncView
 
@@ -28,6 +29,8 @@ class AsyncClient(Options):
     def _start(self) -> None:
         self._caller = self._new_caller()
         self._reads = Reads(self._caller)
+        self._waiting: set[AsyncLock] = set()
+        self._is_closing = False
 
     async def __aenter__(self) -> Self:
         return self
@@ -37,6 +40,8 @@ class AsyncClient(Options):
 
     async def close(self) -> None:
         """Ends all calls, watches and views.  Leases and locks that are still held will expire."""
+        self._is_closing = True
+        await asyncio.gather(*(lock._abandon() for lock in self._waiting))
         await self._caller.close()
 
     async def get(self, key: str, *, revision: int | None = None) -> Item | None:
@@ -71,7 +76,7 @@ class AsyncClient(Options):
 
     async def update(self, key: str,
                      change: Callable[[Item | None], Value | Awaitable[Value]]) -> Item:
-        """Stores what `change` returns for the current item, and keeps the key's lease or TTL.
+        """Stores what `change` returns for the current item, with the key's lease or full TTL.
 
         After a conflicting write, it calls `change` again.  An exception from it ends the update.
         """
@@ -102,7 +107,7 @@ class AsyncClient(Options):
                   otherwise: Iterable[Operation] = (), idempotency_key: str | None = None) -> TxnResult:
         """Atomically runs `then` if all conditions hold, and `otherwise` if not."""
         then, otherwise = [*then], [*otherwise]
-        document = {"compares": [condition._document for condition in when],
+        document = {"compares": [*map(compare_of, when)],
                     "then": [*map(document_of, then)], "else": [*map(document_of, otherwise)]}
         done = await self._caller.run(
             post("/txn", document, idempotency_key=_key_for([*then, *otherwise], idempotency_key)))
@@ -120,7 +125,7 @@ class AsyncClient(Options):
                 return result_of(result)
             error = error_of(result["error"], result["status"])
             if result["op"] != "get" and (call.may_have_happened or result["error"]["committed"] != "no"):
-                error = unknown_outcome(error, call.idempotency_key)
+                error = unknown_outcome(error, call.idempotency_key, call.revision)
             return Result([], error=error)
 
         return [*map(outcome, (await self._caller.run(call))["results"])] if operations else []
@@ -179,6 +184,7 @@ class AsyncClient(Options):
         """
         return self._reads.watch(keys, from_revision)
 
+    @needs_with
     @asynccontextmanager
     async def view(self, prefix: str | Prefix) -> AsyncIterator[AsyncView]:
         """Reads the keys with a prefix, and keeps the copy current until the block ends."""
@@ -188,6 +194,7 @@ class AsyncClient(Options):
         finally:
             view._task.cancel()
 
+    @needs_with
     @asynccontextmanager
     async def lease(self, ttl: float = 15) -> AsyncIterator[AsyncLease]:
         """Creates a lease, renews it in the background, and revokes it when the block ends."""
@@ -197,6 +204,7 @@ class AsyncClient(Options):
         finally:
             await lease._revoke()
 
+    @needs_with
     @asynccontextmanager
     async def lock(self, name: str, value: Value | None = None, *, ttl: float = 15,
                    timeout: float | None = None) -> AsyncIterator[AsyncLock]:
@@ -204,11 +212,15 @@ class AsyncClient(Options):
 
         `value` identifies the holder, by default with its host and process.  The lock outlives a
         crashed holder by `ttl`.  A loss does not interrupt the block: see `held` and `guard`.
+        A `timeout` of 0 takes the lock only if it is free.
         """
         data = value_bytes(f"{socket.gethostname()} pid {os.getpid()}" if value is None else value)
-        async with asyncio.timeout(timeout):
-            while not (lock := await self._queue_for(name, data, ttl)):
-                await pause(0)
+        try:
+            async with asyncio.timeout(timeout or None):
+                while not (lock := await self._queue_for(name, data, ttl, waits=timeout != 0)):
+                    await pause(0)
+        except TimeoutError:
+            raise TimeoutError(f"the lock {name!r} was not free within {timeout} s") from None
         try:
             yield lock
         finally:
@@ -246,18 +258,28 @@ class AsyncClient(Options):
             await pause(conflicts)
             return None
 
-    async def _queue_for(self, name: str, value: bytes, ttl: float) -> AsyncLock | None:
+    async def _queue_for(self, name: str, value: bytes, ttl: float, waits: bool) -> AsyncLock | None:
         """Returns None if the place in the queue was lost."""
+        if self._is_closing:
+            raise KvstoreError("the client is closed", "closed")
         async with AsyncExitStack() as cleanup:
             try:
                 lock = await AsyncLock._grant(self._caller, ttl)
-                cleanup.push_async_callback(lock._revoke)
-                if await lock._acquire(name, await self.put(f"{name}/{lock.id}", value, lease=lock.id)):
+                self._waiting.add(lock)
+                cleanup.callback(self._waiting.remove, lock)
+                cleanup.push_async_callback(lock._abandon)
+                own = await self.put(f"{name}/{lock.id}", value, lease=lock.id)
+                if not waits and await self.leader(name) != own:
+                    raise TimeoutError
+                if await lock._acquire(name, own):
                     cleanup.pop_all()
+                    self._waiting.remove(lock)
                     return lock
             except LeaseNotFoundError:
                 pass
             except KvstoreError as error:
+                if not waits:
+                    raise
                 self._caller.outlast(error)
         return None
 

@@ -15,7 +15,10 @@ class UnknownOutcomeError(KvstoreError):
     """A write was sent, and may or may not take effect."""
 
     idempotency_key = ""
-    """Repeat the call with this key to complete the write, or to learn its result."""
+    """Repeat the call with this key to complete the write, or to learn its result.
+
+    After `update()`, read the key instead.
+    """
 
 
 class UnavailableError(KvstoreError):
@@ -55,7 +58,7 @@ def error_of(error: dict[str, Any], status: int) -> KvstoreError:
     return kind(error["message"], error["code"])
 
 
-def unknown_outcome(cause: KvstoreError, idempotency_key: str) -> UnknownOutcomeError:
+def unknown_outcome(cause: KvstoreError, idempotency_key: str, revision: int) -> UnknownOutcomeError:
     error = UnknownOutcomeError(f"the write may have happened: {cause}", "unknown_outcome")
-    error.idempotency_key = idempotency_key
+    error.idempotency_key = f"{idempotency_key};revision={revision}"
     return error

@@ -82,17 +82,21 @@ class AsyncLock(AsyncLease):
 
     key: str
     """The holder's key."""
-    token: int
-    """The fencing token.  Each later holder has a higher one."""
+    fencing_token: int
+    """Each later holder has a higher one."""
 
     @property
     def guard(self) -> Condition:
         """A condition for transactions that holds only while the lock does."""
-        return Key(self.key).create_revision == self.token
+        return Key(self.key).create_revision == self.fencing_token
+
+    async def _abandon(self) -> None:
+        """Leaves the queue.  An outage must not hold up a caller that has given up."""
+        await asyncio.wait([self._caller.spawn(self._revoke())], timeout=1)
 
     async def _acquire(self, name: str, own: Item) -> bool:
         """Returns False if the place in the queue was lost."""
-        self.key, self.token = own.key, own.create_revision
+        self.key, self.fencing_token = own.key, own.create_revision
         decided = asyncio.Event()
         task = self._end_with(self._follow_queue(name, decided))
         task.add_done_callback(lambda _: decided.set())
@@ -104,7 +108,7 @@ class AsyncLock(AsyncLease):
     async def _follow_queue(self, name: str, is_first: asyncio.Event) -> None:
         while self.held:
             queue, revision = await wait_for_queue(self._caller, name)
-            ahead = [item for item in queue if item.create_revision <= self.token]
+            ahead = [item for item in queue if item.create_revision <= self.fencing_token]
             if not ahead or ahead.pop().key != self.key:
                 raise LeaseNotFoundError(f"the key {self.key!r} was deleted", "lease_not_found")
             if not ahead:

@@ -18,7 +18,7 @@ class Options(ABC):
                  password: str | None = None, keyspace: str | None = None, cluster: str | None = None,
                  consistency: Literal["linearizable", "lease", "stale"] | None = None,
                  max_staleness: float | None = None, read_nearest: bool = False,
-                 zone: str | None = None, environment: Mapping[str, str] = os.environ) -> None:
+                 zone: str | None = None, environment: Mapping[str, str] | None = None) -> None:
         """Checks the options, and sends nothing.
 
         Args:
@@ -32,8 +32,9 @@ class Options(ABC):
             consistency: That of reads.  The default is the server's, usually linearizable.
             max_staleness: How far a stale read may lag.
             read_nearest: Reads and watches use the nearest server, if possible in `zone`.
-            environment: Its `KVSTORE_*` variables supply the options that are missing.
+            environment: Replaces `os.environ`, whose `KVSTORE_*` variables supply missing options.
         """
+        environment = os.environ if environment is None else environment
         servers = servers or environment.get("KVSTORE_SERVER") or "127.0.0.1:8081"
         tls = tls or environment.get("KVSTORE_TLS")
         if token and user:
@@ -45,6 +46,8 @@ class Options(ABC):
             raise ValueError("a login needs both a user and a password")
         if not re.fullmatch("[!-~]*", token):
             raise ValueError("the token must consist of visible ASCII characters")
+        if max_staleness is not None and consistency != "stale":
+            raise ValueError('max_staleness needs consistency="stale"')
         if not 0 < timeout <= 86_400:
             raise ValueError(f"the timeout is {timeout}, but must be above 0 and at most 86400 seconds")
         self._new_caller = partial(

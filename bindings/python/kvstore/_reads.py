@@ -86,7 +86,7 @@ class Reads:
         while True:
             try:
                 if start is None:
-                    start = await self._revision(keys) + 1
+                    start = await self._caller.revision() + 1
                 repeated, idle = delivered, 0
                 async with aclosing(self._events(keys, start)) as events:
                     async for event in events:
@@ -96,7 +96,7 @@ class Reads:
                             if revision >= start:
                                 start, delivered, repeated, idle = revision + 1, 0, 0, 1
                             # A node that is cut off from its cluster still sends heartbeats.
-                            if idle % IDLE_HEARTBEATS_MAX == 0 and await self._revision(keys) >= start:
+                            if idle % IDLE_HEARTBEATS_MAX == 0 and await self._caller.revision() >= start:
                                 break
                         elif repeated:
                             repeated -= 1
@@ -112,11 +112,6 @@ class Reads:
         with suppress(CompactedError):
             async with aclosing(self.watch(keys, revision + 1)) as changes:
                 await anext(changes)
-
-    async def _revision(self, keys: str | Prefix) -> int:
-        query = LINEARIZABLE | {"limit": 1, "keys_only": "true"} | selector(keys)
-        page = await self._caller.run(Call("GET", "/kv" if "prefix" in query else "/history", query))
-        return int(page["revision"])
 
     async def _events(self, keys: str | Prefix, start: int) -> AsyncGenerator[Document, None]:
         """Yields the lines of one connection.  The next one reports an error that persists."""

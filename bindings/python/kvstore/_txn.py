@@ -119,6 +119,12 @@ def _keys(keys: str | Prefix) -> Document:
     return {f"{name}_base64": b64encode(key_bytes(text)).decode()}
 
 
+def compare_of(condition: Condition) -> Document:
+    if not isinstance(condition, Condition):
+        raise TypeError(f'{condition!r} is not a condition: use one such as Key("a").value == "x"')
+    return condition._document
+
+
 def document_of(operation: Operation) -> Document:
     if isinstance(operation, Delete):
         return {"op": "delete"} | _keys(operation.keys)

@@ -105,6 +105,8 @@ def value_bytes(value: Value) -> bytes:
 
 
 def duration(seconds: float | None) -> str | None:
+    if not isinstance(seconds, int | float | None):
+        raise TypeError(f"a TTL or another duration must be a number of seconds, not {seconds!r}")
     return None if seconds is None else f"{ceil(seconds * 1000)}ms"
 
 

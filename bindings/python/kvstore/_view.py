@@ -32,6 +32,8 @@ class AsyncView:
 
     def get(self, key: str) -> Item | None:
         """Returns the item of a whole key, including the prefix, without a request."""
+        if not key.startswith(self._prefix):
+            raise ValueError(f"{key!r} is outside the view: pass the whole key, with {self._prefix!r}")
         with self._mutex:
             return self._current().get(key)
 

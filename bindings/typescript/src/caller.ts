@@ -11,6 +11,8 @@ import {
 const MIB = 1 << 20;
 const LEARNED_SERVERS_MAX = 16;
 const PROBE_INTERVAL_MS = 30_000, PROBE_TIMEOUT_MS = 1000, UNREACHABLE = 1e9;
+const REVISION_AGE_MS_MAX = 10_000;
+const SMALL_RESPONSE_BYTES = 64 << 10;
 const LOGIN = "/auth/login";
 
 /** A request, and the state of its attempts. */
@@ -50,6 +52,12 @@ export function post(path: string, document: object, options: Partial<Call>): Ca
 
 /** An attempt failed, and another may succeed. */
 class Retry extends KvstoreError {}
+/** Only another server can help. */
+class WrongServer extends Retry {}
+
+export function unknownOutcome(cause: unknown, call: Call): KvstoreError {
+  return new UnknownOutcomeError(cause, `${call.idempotencyKey};revision=${call.revision}`);
+}
 
 export class Caller {
   readonly #lifetime = new AbortController();
@@ -63,6 +71,7 @@ export class Caller {
   #term = 0;
   #searchedTerm = 0;
   #probeAt = 0;
+  #heardAt = -Infinity;
   #token: string;
   #renewAt = Infinity;
   #login?: Promise<void>;
@@ -92,14 +101,27 @@ export class Caller {
     this.#distances.delete(server);
   }
 
+  /** Returns the cluster's revision. Every user may read an empty range. */
+  async revision(signal?: AbortSignal): Promise<number> {
+    const query = { start: 0, end: 0, consistency: "linearizable" };
+    return (await this.run<{ revision: number }>({ method: "GET", path: "/kv", query, signal })).revision;
+  }
+
   async run<T>(call: Call): Promise<T> {
-    call.revision = this.#revision;
+    const repeated = call.idempotencyKey?.match(/^(.+);revision=(\d+)$/);
+    if (repeated) {
+      Object.assign(call, { idempotencyKey: repeated[1], revision: Number(repeated[2]), mayHaveHappened: true });
+    } else if (call.idempotencyKey) {
+      // With an old revision, the cluster could not tell whether a retry is safe.
+      if (performance.now() > this.#heardAt + REVISION_AGE_MS_MAX) await this.revision(call.signal);
+      call.revision = this.#revision;
+    }
     try {
       return await this.#runRounds(call) as T;
     } catch (error) {
       // A failed condition is the stored result of all attempts.
       if (!call.mayHaveHappened || error instanceof ConditionFailedError) throw error;
-      throw new UnknownOutcomeError(error, call.idempotencyKey!);
+      throw unknownOutcome(error, call);
     }
   }
 
@@ -118,6 +140,7 @@ export class Caller {
     }
     const isNear = this.settings.readNearest && call.method === "GET";
     const failures = new Map<string, Retry>();
+    const reasons = () => Array.from(failures, ([server, { message }]) => `${server}: ${message}`).join("; ");
     for (let round = 0; performance.now() < deadline; round++) {
       for (const server of isNear ? await until(this.#nearest(), signal) : [...this.#servers]) {
         if (this.settings.user && call.path !== LOGIN) await this.#keepSession(signal);
@@ -137,28 +160,31 @@ export class Caller {
           if (failure.code !== "not_leader") this.demote(server);
         }
       }
-      if (this.#servers.every((server) => failures.get(server)?.code === "wrong_cluster")) {
-        throw new KvstoreError(`no server belongs to the cluster ${this.#cluster}`, "wrong_cluster");
+      if (this.#servers.every((server) => failures.get(server) instanceof WrongServer)) {
+        throw new KvstoreError(reasons(), failures.get(this.#servers[0])!.code);
       }
       call.seeksLeader = false;
       await pause(round, signal);
     }
-    const reasons = Array.from(failures, ([server, { message }]) => `${server}: ${message}`).join("; ");
-    throw new UnavailableError(`no success within ${Math.round(timeoutMs)} ms: ${reasons}`, "unavailable");
+    throw new UnavailableError(`no success within ${Math.round(timeoutMs)} ms: ${reasons()}`, "unavailable");
   }
 
   async #attempt(call: Call, server: string, limitMs: number): Promise<unknown> {
     const token = call.path === LOGIN ? "" : this.#token, isWrite = Boolean(call.idempotencyKey);
     const exchange = this.#send(call, server, token, limitMs);
     const disarm = this.#guard(exchange, limitMs, call.signal);
-    let reply: Reply, isOurs: boolean, text: string;
+    let reply: Reply, isOurs: boolean, isSuccess: boolean, text: string;
     try {
       reply = await exchange.reply;
       isOurs = this.#observe(reply);
-      if (call.streams && reply.status === 200 && isOurs) return this.#stream(server, exchange, reply, call.signal);
-      text = await reply.text();
+      isSuccess = isOurs && reply.status < 300 && Boolean(reply.header("x-kvstore-cluster"));
+      if (call.streams && isSuccess) return this.#stream(server, exchange, reply, call.signal);
+      // Only silence limits a large response.
+      const isLarge = Number(reply.header("content-length")) > SMALL_RESPONSE_BYTES;
+      if (isLarge) disarm();
+      text = await (isLarge ? textOf(this.#stream(server, exchange, reply, call.signal, limitMs)) : reply.text());
     } catch (error) {
-      if (error instanceof KvstoreError) throw error;
+      if (error instanceof KvstoreError && error.code === "invalid_argument") throw error;
       call.mayHaveHappened ||= isWrite && exchange.mayHaveBeenSent;
       const { message, code } = error as Error & { code?: string };
       throw new Retry(message || String(code), "");
@@ -167,10 +193,11 @@ export class Caller {
     }
     if (!isOurs) {
       call.mayHaveHappened ||= isWrite && reply.status !== 421;
-      throw new Retry("it belongs to another cluster", "wrong_cluster");
+      throw new WrongServer(`it is not of the cluster ${this.#cluster}`, "wrong_cluster");
     }
     const document = tryToParse<{ error?: WireError; results?: WireResult[] }>(text);
-    if (reply.status >= 300 || !document) throw this.#refusal(call, server, token, reply.status, document?.error);
+    call.mayHaveHappened ||= isWrite && exchange.mayRepeat && [429, 503].includes(reply.status);
+    if (!isSuccess || !document) throw this.#refusal(call, server, token, reply.status, document?.error);
     const temporary = document.results?.find((result) => result.error?.retryable)?.error;
     if (!temporary) return document;
     call.mayHaveHappened = isWrite;
@@ -205,11 +232,11 @@ export class Caller {
     };
   }
 
-  #stream(server: string, exchange: Exchange, reply: Reply, signal?: AbortSignal): Stream {
+  #stream(server: string, exchange: Exchange, reply: Reply, signal?: AbortSignal,
+    silenceMs = this.settings.timeoutMs): Stream {
     const body = reply.pieces();
     const next = async () => {
-      const step = await body.next().catch(() => undefined)
-        .finally(this.#guard(exchange, this.settings.timeoutMs, signal));
+      const step = await body.next().catch(() => undefined).finally(this.#guard(exchange, silenceMs, signal));
       this.#checkRunning(signal);
       stream.isComplete = step?.done;
       return step?.value;
@@ -229,6 +256,7 @@ export class Caller {
   #observe(reply: Reply): boolean {
     const cluster = reply.header("x-kvstore-cluster") ?? this.#cluster;
     if ((this.#cluster ||= cluster) !== cluster) return false;
+    if (reply.header("x-kvstore-revision")) this.#heardAt = performance.now();
     this.#revision = Math.max(this.#revision, Number(reply.header("x-kvstore-revision")) || 0);
     this.#term = Math.max(this.#term, Number(reply.header("x-kvstore-term")) || 0);
     return true;
@@ -236,15 +264,14 @@ export class Caller {
 
   #refusal(call: Call, server: string, token: string, status: number, error?: WireError): KvstoreError {
     if (!error?.committed) {
-      error = {
-        code: `http_${status}`, message: `HTTP ${status}, not from kvstore's HTTP API`,
-        retryable: status === 429, committed: status >= 300 && status < 500 ? "no" : "unknown",
-      };
+      const isRefused = status >= 300 && status < 500, Kind = isRefused && status !== 429 ? WrongServer : Retry;
+      call.mayHaveHappened ||= Boolean(call.idempotencyKey) && !isRefused;
+      return new Kind(`HTTP ${status}, not from kvstore's HTTP API`, `http_${status}`);
     }
     let retries = error.retryable;
     if (error.code === "request_too_old") {
       retries = !call.mayHaveHappened;
-      call.revision = this.#revision;
+      if (retries) call.revision = this.#revision;
     } else if (error.committed !== "no") {
       retries = true;
       call.mayHaveHappened = Boolean(call.idempotencyKey);
@@ -309,6 +336,14 @@ export class Caller {
       disarm();
     }
   }
+}
+
+async function textOf(stream: Stream): Promise<string> {
+  const decoder = new TextDecoder();
+  let text = "";
+  for await (const piece of stream.pieces) text += decoder.decode(piece, { stream: true });
+  if (!stream.isComplete) throw new Error("the response broke off");
+  return text;
 }
 
 export function tryToParse<T>(text: string): T | undefined {

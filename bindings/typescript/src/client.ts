@@ -12,7 +12,7 @@ import {
 } from "./types.js";
 import { View } from "./view.js";
 import {
-  checkKey, duration, keyPath, type Query, selector, valueBytes, type WireItem, type WirePage, type WireResult,
+  checkKey, checkOptions, duration, keyPath, type Query, selector, valueBytes, type WireItem, type WirePage, type WireResult,
 } from "./wire.js";
 
 /** The calls of `Client`, which are the same on all platforms. */
@@ -48,12 +48,12 @@ export class BaseClient {
   /** Deletes a key or a prefix, and returns the number of deleted keys. */
   async delete(keys: Keys, options: DeleteOptions = {}): Promise<number> {
     const target = typeof keys === "string" ? { path: keyPath(keys) } : { path: "/kv", query: selector(keys) };
-    const call = { method: "DELETE", ...target, headers: conditions(options), ...this.#write(options) };
+    const call = { method: "DELETE", ...target, headers: conditions(options), ...this.#write(options, ["ifRevision"]) };
     return (await this.#caller.run<{ deleted: number }>(call)).deleted;
   }
 
   /**
-   * Stores what `change` returns for the current item, and keeps the key's lease or TTL.
+   * Stores what `change` returns for the current item, with the key's lease or full TTL.
    * After a conflicting write, it calls `change` again. An exception from it ends the update.
    */
   async update(key: string, change: (current: Item | undefined) => Value | Promise<Value>,
@@ -87,17 +87,17 @@ export class BaseClient {
   /** Atomically runs `then` if all conditions hold, and `else` if not. */
   async txn({ if: compares, ...branches }: Txn, options: WriteOptions = {}): Promise<TxnResult> {
     const operations = [...branches.then ?? [], ...branches.else ?? []];
-    const { succeeded, revision, results } = await this.#caller.run<TxnResult & { results: WireResult[] }>(
-      post("/txn", { compares, ...branches }, this.#write(options, operations)));
-    return { succeeded, revision, results: (results as WireResult[]).map((result) => resultOf(result)) };
+    const call = post("/txn", { compares, ...branches }, this.#write(options, [], operations));
+    const done = await this.#caller.run<Omit<TxnResult, "results"> & { results: WireResult[] }>(call);
+    return { ...done, results: done.results.map((result) => resultOf(result, call)) };
   }
 
   /** Runs up to 1,000 operations on single keys. Each may fail alone: check its `error`. */
   async batch(operations: Operation[], options: WriteOptions = {}): Promise<Result[]> {
     if (operations.length === 0) return [];
-    const call = post("/batch", { operations }, this.#write(options, operations));
+    const call = post("/batch", { operations }, this.#write(options, [], operations));
     const { results } = await this.#caller.run<{ results: WireResult[] }>(call);
-    return results.map((result) => resultOf(result, call.mayHaveHappened, call.idempotencyKey));
+    return results.map((result) => resultOf(result, call));
   }
 
   /** Like `put()`, for a value such as a `Blob` that need not fit into memory. The result has no value. */
@@ -126,8 +126,9 @@ export class BaseClient {
   }
 
   /** Yields each change once and in order, also across outages. Throws `CompactedError` if some are gone. */
-  watch(keys: Keys, { fromRevision, signal }: WatchOptions = {}): AsyncGenerator<Change> {
-    return new Reads(this.#caller, signal).watch(keys, fromRevision);
+  watch(keys: Keys, options: WatchOptions = {}): AsyncGenerator<Change> {
+    checkOptions(options, "fromRevision", "signal");
+    return new Reads(this.#caller, options.signal).watch(keys, options.fromRevision);
   }
 
   /** Reads the keys with a prefix, and keeps the copy current until its `close()`. */
@@ -155,7 +156,8 @@ export class BaseClient {
         await until(lock.acquire(this.#caller, name, own), signal);
         return lock;
       } catch (error) {
-        await lock?.release();
+        // An outage must not hold up a caller that has given up.
+        if (lock) await until(lock.release(), AbortSignal.timeout(1000)).catch(() => {});
         if (!(error instanceof LeaseNotFoundError)) this.#caller.outlast(error, signal);
       }
     }
@@ -177,7 +179,9 @@ export class BaseClient {
     }
   }
 
-  #write({ idempotencyKey, signal }: WriteOptions, operations?: Operation[]): Partial<Call> {
+  #write(options: WriteOptions, known: string[], operations?: Operation[]): Partial<Call> {
+    checkOptions(options, ...known, "idempotencyKey", "signal");
+    const { idempotencyKey, signal } = options;
     if (operations?.every(({ op }) => op === "get" || op === "range")) return { signal };
     return { signal, idempotencyKey: headerValue("the idempotency key", idempotencyKey || this.#platform.randomId()) };
   }
@@ -186,10 +190,12 @@ export class BaseClient {
     const query = { ttl: duration(options.ttlMs), lease: options.lease };
     // With the type of a JSON file, the server would expect its own document.
     const headers = { ...conditions(options), "Content-Type": "application/octet-stream" };
-    return this.#caller.run({ method: "PUT", path: keyPath(key), query, body, headers, ...this.#write(options) });
+    const write = this.#write(options, ["ttlMs", "lease", "ifRevision", "ifAbsent"]);
+    return this.#caller.run({ method: "PUT", path: keyPath(key), query, body, headers, ...write });
   }
 
   async #grant<T>(Kind: new (...args: ConstructorParameters<typeof Lease>) => T, options: LeaseOptions): Promise<T> {
+    checkOptions(options, "ttlMs", "signal");
     const { ttlMs = 15_000, signal } = options, call = post("/leases", { ttl: duration(ttlMs) }, { signal });
     const { id } = await this.#caller.run<{ id: number }>(call);
     return new Kind(this.#caller, BigInt(id), ttlMs, call.sent!);

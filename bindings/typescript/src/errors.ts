@@ -9,7 +9,10 @@ export class KvstoreError extends Error {
 
 /** A write was sent, and may or may not take effect. This includes one that was aborted. */
 export class UnknownOutcomeError extends KvstoreError {
-  /** @param idempotencyKey Repeat the call with it to complete the write, or to learn its result. */
+  /**
+   * @param idempotencyKey Repeat the call with it to complete the write, or to learn its result.
+   * After `update()`, read the key instead.
+   */
   constructor(cause: unknown, readonly idempotencyKey: string) {
     super(`the write may have happened: ${cause instanceof Error ? cause.message : cause}`,
       "unknown_outcome", { cause });

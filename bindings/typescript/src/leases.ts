@@ -4,7 +4,7 @@ import { CompactedError, KvstoreError, LeaseNotFoundError, UnavailableError } fr
 import { Reads } from "./reads.js";
 import { childOf, onAbort, sleep, until } from "./signals.js";
 import { type Condition, key } from "./txn.js";
-import type { Item } from "./types.js";
+import type { CallOptions, Item } from "./types.js";
 
 // The rest of the TTL allows for clock drift, and for the holder to stop.
 const TRUSTED_SHARE = 0.9;
@@ -15,8 +15,7 @@ export class Lease {
   readonly id: bigint;
   /** Is aborted when it is lost or released. */
   readonly signal: AbortSignal;
-  /** Resolves at the same time, with the reason. */
-  readonly lost: Promise<KvstoreError>;
+  readonly #lost: Promise<KvstoreError>;
   readonly #caller: Caller;
   readonly #lifetime: AbortController;
   readonly #ttlMs: number;
@@ -27,7 +26,7 @@ export class Lease {
     [this.#caller, this.id, this.#ttlMs, this.#renewed] = [caller, id, ttlMs, sent];
     this.#lifetime = childOf(caller.closed);
     this.signal = this.#lifetime.signal;
-    this.lost = new Promise((resolve) => onAbort(this.signal, () => resolve(this.signal.reason)));
+    this.#lost = new Promise((resolve) => onAbort(this.signal, () => resolve(this.signal.reason)));
     this.endWith(this.#renew());
     this.endWith(this.#expire());
   }
@@ -38,6 +37,11 @@ export class Lease {
       this.#lifetime.abort(new UnavailableError(`lease ${this.id} was not renewed in time`, "unavailable"));
     }
     return !this.signal.aborted;
+  }
+
+  /** Waits until it is lost or released, and returns the reason. */
+  waitLost({ signal }: CallOptions = {}): Promise<KvstoreError> {
+    return until(this.#lost, signal);
   }
 
   /** Revokes it. If that fails, it warns, and the lease expires. */
@@ -83,14 +87,14 @@ export class Lock extends Lease {
     return this.#own.key;
   }
 
-  /** The fencing token. Each later holder has a higher one. */
-  get token(): number {
+  /** Each later holder has a higher one. */
+  get fencingToken(): number {
     return this.#own.createRevision;
   }
 
   /** A condition for transactions that holds only while the lock does. */
   get guard(): Condition {
-    return key(this.key).createRevision("=", this.token);
+    return key(this.key).createRevision("=", this.fencingToken);
   }
 
   /** @internal */
@@ -103,7 +107,7 @@ export class Lock extends Lease {
   async #follow(caller: Caller, name: string, onFirst: () => void): Promise<void> {
     for (;;) {
       const { queue, revision } = await waitForQueue(caller, name, this.signal);
-      const place = queue.findIndex((item) => item.key === this.key && item.createRevision === this.token);
+      const place = queue.findIndex((item) => item.key === this.key && item.createRevision === this.fencingToken);
       if (place < 0) throw new LeaseNotFoundError(`the key ${JSON.stringify(this.key)} was deleted`, "lease_not_found");
       if (place === 0) onFirst();
       await new Reads(caller, this.signal).waitForChange(queue[Math.max(place - 1, 0)].key, revision);

@@ -112,10 +112,12 @@ function connect(tlsFolder: string): Transport {
       protocol, hostname, port, path: path === "/" ? target : path + target, method, headers,
       agent: isTls ? secure : plain, secureContext: contexts?.(),
     };
-    const request = (isTls ? https : http).request(options);
+    let hasResponse = false;
+    const request = (isTls ? https : http).request(options).on("response", () => (hasResponse = true));
     const exchange: Exchange = {
       mayHaveBeenSent: request.reusedSocket,
-      abort: (reason) => request.destroy(reason),
+      // An error would have no listener once the socket is on its way back to the pool.
+      abort: (reason) => request.destroy(hasResponse ? undefined : reason),
       reply: new Promise((resolve, reject) => {
         request.on("response", (response) => resolve(replyOf(response))).on("error", reject);
       }),

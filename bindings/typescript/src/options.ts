@@ -1,4 +1,5 @@
 import type { Platform } from "./platform.js";
+import { checkOptions } from "./wire.js";
 
 /** The options of a client. In Node.js, the variables `KVSTORE_*` supply those that are missing. */
 export interface ClientOptions {
@@ -39,6 +40,11 @@ export type Settings = ReturnType<typeof settingsOf>;
 export function settingsOf(options: ClientOptions, platform: Platform) {
   if (typeof options !== "object" || Array.isArray(options)) {
     throw new TypeError('the options must be an object, such as { servers: "http://127.0.0.1:8081" }');
+  }
+  checkOptions(options, "servers", "timeoutMs", "tls", "token", "user", "password", "keyspace", "cluster",
+    "consistency", "maxStalenessMs", "readNearest", "zone", "warn", "environment");
+  if (options.maxStalenessMs !== undefined && options.consistency !== "stale") {
+    throw new TypeError('maxStalenessMs needs the consistency "stale"');
   }
   const variable = (name: string) => (options.environment ?? platform.environment)[`KVSTORE_${name}`] ?? "";
   function secret(name: string) {

@@ -20,6 +20,8 @@ export interface Exchange {
   /** Fails with a KvstoreError if no other attempt would help. */
   reply: Promise<Reply>;
   mayHaveBeenSent: boolean;
+  /** The platform may have sent the request again after losing a response. */
+  mayRepeat?: boolean;
   abort(reason: Error): void;
 }
 

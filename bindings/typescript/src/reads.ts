@@ -88,14 +88,14 @@ export class Reads {
     // `delivered` counts the changes of the revision `next`.
     for (let delivered = 0; ; await pause(0, this.signal)) {
       try {
-        next ??= await this.#revision(keys) + 1;
+        next ??= await this.caller.revision(this.signal) + 1;
         let repeated = delivered, idle = 0;
         for await (const event of this.#events(keys, next)) {
           const { type, revision, more } = event;
           if (type === "progress") {
             if (revision >= next) [next, delivered, repeated, idle] = [revision + 1, 0, 0, 0];
             // A node that is cut off from its cluster still sends heartbeats.
-            if (++idle % IDLE_HEARTBEATS_MAX === 0 && await this.#revision(keys) >= next) break;
+            if (++idle % IDLE_HEARTBEATS_MAX === 0 && await this.caller.revision(this.signal) >= next) break;
           } else if ((type === "put" || type === "delete") && repeated-- <= 0) {
             this.signal?.throwIfAborted();
             yield await this.change(event, revision);
@@ -117,12 +117,6 @@ export class Reads {
     } catch (error) {
       if (!(error instanceof CompactedError)) throw error;
     }
-  }
-
-  /** Asks for the cluster's revision in a way that the permission for the keys allows. */
-  async #revision(keys: Keys): Promise<number> {
-    const query = { ...LINEARIZABLE, ...selector(keys), limit: 1, keys_only: true };
-    return (await this.run<WirePage>(typeof keys === "string" ? "/history" : "/kv", query)).revision;
   }
 
   /** Yields the lines of one connection. The next one reports an error that persists. */

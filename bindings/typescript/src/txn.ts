@@ -1,6 +1,7 @@
-import { type KvstoreError, UnknownOutcomeError } from "./errors.js";
+import { type Call, unknownOutcome } from "./caller.js";
+import type { KvstoreError } from "./errors.js";
 import { type Expiry, Item, type Keys, type Value } from "./types.js";
-import { duration, errorOf, keyBytes, toBase64, valueBytes, type WireResult } from "./wire.js";
+import { checkOptions, duration, errorOf, keyBytes, toBase64, valueBytes, type WireResult } from "./wire.js";
 
 /** A condition of a transaction. {@link key} creates them. */
 export interface Condition {
@@ -72,8 +73,11 @@ export function key(name: string) {
 /** Creates operations. Only a transaction accepts a prefix. */
 export const op = {
   /** Stores a value. */
-  put: (key: string, value: Value, { ttlMs, lease }: Expiry = {}): Operation => selecting(key,
-    { op: "put", value: toBase64(valueBytes(value)), ttl: duration(ttlMs), lease: lease?.toString() }),
+  put(key: string, value: Value, expiry: Expiry = {}): Operation {
+    checkOptions(expiry, "ttlMs", "lease");
+    const lifetime = { ttl: duration(expiry.ttlMs), lease: expiry.lease?.toString() };
+    return selecting(key, { op: "put", value: toBase64(valueBytes(value)), ...lifetime });
+  },
   /** Reads a key or a prefix. */
   get: (keys: Keys): Operation => selecting(keys, { op: typeof keys === "string" ? "get" : "range" }),
   /** Deletes a key or a prefix. */
@@ -81,11 +85,11 @@ export const op = {
 };
 
 /** @internal */
-export function resultOf(wire: WireResult, mayHaveHappened = false, idempotencyKey = ""): Result {
+export function resultOf(wire: WireResult, call: Call): Result {
   const items = wire.items ?? (wire.item ? [wire.item] : []);
   let error = wire.error && wire.error.code !== "not_found" ? errorOf(wire.error, wire.status) : undefined;
-  if (error && wire.op !== "get" && (mayHaveHappened || wire.error?.committed !== "no")) {
-    error = new UnknownOutcomeError(error, idempotencyKey);
+  if (error && wire.op !== "get" && (call.mayHaveHappened || wire.error?.committed !== "no")) {
+    error = unknownOutcome(error, call);
   }
   const incomplete = wire.omitted || wire.more || items.some((item) => item.value === null);
   return { items: items.map((item) => new Item(item)), deleted: wire.deleted ?? 0, incomplete, error };

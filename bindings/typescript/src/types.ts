@@ -114,6 +114,11 @@ export class Item {
     return decoder.decode(this.value);
   }
 
+  /** For `JSON.stringify()`: all but the value, with the lease as text. */
+  toJSON(): object {
+    return { ...this, lease: this.lease?.toString() };
+  }
+
   /** Returns the value, parsed as JSON. */
   json<T = unknown>(): T {
     return JSON.parse(this.text.replace(/^\ufeff/, ""));

@@ -12,6 +12,7 @@ import type { CallOptions, Change, Item } from "./types.js";
  */
 export class View {
   readonly #lifetime: AbortController;
+  readonly #prefix: string;
   #items = new Map<string, Item>();
   #revision = 0;
   #changed = Promise.resolve();
@@ -20,6 +21,7 @@ export class View {
   /** @internal */
   constructor(caller: Caller, prefix: string, first: { items: Item[]; revision: number }) {
     this.#lifetime = childOf(caller.closed);
+    this.#prefix = prefix;
     this.#replace(first);
     onAbort(this.#lifetime.signal, () => this.#notify());
     this.#follow(caller, prefix).catch((error) => this.#lifetime.abort(error));
@@ -33,6 +35,9 @@ export class View {
   /** Returns the item of a whole key, including the prefix, without a request. */
   get(key: string): Item | undefined {
     this.#lifetime.signal.throwIfAborted();
+    if (!key.startsWith(this.#prefix)) {
+      throw new RangeError(`"${key}" is outside the view: pass the whole key, with "${this.#prefix}"`);
+    }
     return this.#items.get(key);
   }
 

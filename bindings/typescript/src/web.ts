@@ -35,7 +35,7 @@ function send({ method, server, target, headers, body }: Request): Exchange {
     method, headers, body: body as BodyInit, signal: controller.signal, cache: "no-store", redirect: "error",
     credentials: "omit", // a refusal must not open the browser's password dialog
   });
-  return { reply: response.then(replyOf), mayHaveBeenSent: true, abort: (reason) => controller.abort(reason) };
+  return { reply: response.then(replyOf), mayHaveBeenSent: true, mayRepeat: true, abort: (reason) => controller.abort(reason) };
 }
 
 function readFile(path: string): never {

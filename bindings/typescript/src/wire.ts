@@ -67,7 +67,7 @@ const encoder = new TextEncoder();
 const ESCAPED_BYTE = /[\udc80-\udcff]/u;
 
 export function valueBytes(value: Value): Uint8Array {
-  if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
+  if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength).slice();
   const text = typeof value === "string" ? value : JSON.stringify(value?.json);
   if (text === undefined) throw new TypeError("a value must be a string, a Uint8Array or { json }");
   return typeof Buffer === "function" ? Buffer.from(text) : encoder.encode(text);
@@ -76,6 +76,14 @@ export function valueBytes(value: Value): Uint8Array {
 export function checkKey(key: string): string {
   if (typeof key !== "string") throw new TypeError(`a key or a prefix must be a string, not ${typeof key}`);
   return key;
+}
+
+/** A misspelt condition or TTL must not be ignored. */
+export function checkOptions(options: object, ...known: string[]): void {
+  if (typeof options !== "object") throw new TypeError(`the options must be an object with ${known.join(", ")}`);
+  for (const name in options) {
+    if (!known.includes(name)) throw new TypeError(`unknown option "${name}": use ${known.join(", ")}`);
+  }
 }
 
 export function keyBytes(key: string): Uint8Array {

@@ -153,8 +153,13 @@ class Driver {
 
   std::vector<kv::Item> list(const std::string& prefix) {
     std::vector<kv::Item> items;
-    must(client_.list({prefix, 0, false, false, {}},
-                      [&](const kv::Item& item) { return items.push_back(item), true; }));
+    kv::ListPage page;
+    do {
+      kv::ReadOptions read;
+      read.revision = page.info.revision;
+      page = must(client_.list_page(range(prefix), read, page.cursor));
+      items.insert(items.end(), page.items.begin(), page.items.end());
+    } while (!page.cursor.empty());
     return items;
   }
 

@@ -9,7 +9,7 @@ import { Client, key as keyNamed, KvstoreError, op, UnauthenticatedError } from 
 
 const kv = new Client({ timeoutMs: process.argv[2] * 1000, readNearest: "KVSTORE_ZONE" in process.env });
 const show = (item) => `${item.key}=${item.text}`;
-let lock;
+let lock, idempotencyKey;
 
 function showChange({ revision, key, item, time, user = "" }) {
   assert(time.getFullYear() > 2000);
@@ -32,6 +32,7 @@ const calls = {
   get: async ({ key, revision }) => (await kv.get(key, { revision: revision || undefined }))?.text ?? false,
   put: async ({ key, value }) => (await kv.put(key, value)).modRevision,
   swap: async ({ key, value, revision }) => (await kv.put(key, value, { ifRevision: revision })).modRevision,
+  repeat: async ({ key, value }) => (await kv.put(key, value, { idempotencyKey })).modRevision,
   async create({ key, value }) {
     const done = await kv.txn({ if: [keyNamed(key).absent()], then: [op.put(key, value)], else: [op.get(key)] });
     return done.succeeded || done.results[0].items[0].text;
@@ -53,17 +54,17 @@ const calls = {
   upload: async ({ key, value }) =>
     (await kv.upload(key, { size: statSync(value).size, stream: () => createReadStream(value) })).modRevision,
   download: ({ key, value }) => writeFile(value, kv.download(key)),
-  lock: async ({ key, value, ttl }) => (lock = await kv.campaign(key, value, { ttlMs: ttl * 1000 })).token,
+  lock: async ({ key, value, ttl }) => (lock = await kv.campaign(key, value, { ttlMs: ttl * 1000 })).fencingToken,
   guarded_put: async ({ key, value }) => (await kv.txn({ if: [lock.guard], then: [op.put(key, value)] })).succeeded,
-  wait_lost: () => lock.lost.then(() => !lock.held),
+  wait_lost: () => lock.waitLost().then(() => !lock.held),
   unlock: () => lock.release(),
   leader: async ({ key }) => (await kv.leader(key))?.text ?? false,
   increment: ({ key, count }) => inParallel(count, () => kv.update(key, (item) => ({ json: (item?.json() ?? 0) + 1 }))),
   contend: ({ key, value, count }) => inParallel(count, async () => {
     const turn = await kv.lock(key);
-    appendFileSync(value, `${turn.token}\n`);
+    appendFileSync(value, `${turn.fencingToken}\n`);
     await setTimeout(5);
-    appendFileSync(value, `${turn.token}\n`);
+    appendFileSync(value, `${turn.fencingToken}\n`);
     await turn.release();
   }),
 };
@@ -74,6 +75,7 @@ for await (const line of createInterface({ input: process.stdin })) {
     console.log(JSON.stringify({ returns: await calls[step.call](step) ?? true }));
   } catch (error) {
     if (!(error instanceof KvstoreError)) throw error;
+    ({ idempotencyKey } = error);
     const fails = error instanceof UnauthenticatedError ? "unauthenticated" : error.code;
     console.log(JSON.stringify({ fails, message: error.message }));
   }

@@ -11,7 +11,7 @@ import kvstore
 from kvstore import Get, Key, Prefix, Put
 
 kv = kvstore.Client(timeout=int(sys.argv[1]), read_nearest="KVSTORE_ZONE" in os.environ)
-held, lock = ExitStack(), None
+held, lock, unknown = ExitStack(), None, None
 
 
 def show(item):
@@ -30,9 +30,9 @@ def in_parallel(count, work):
 
 def hold(name, path):
     with kv.lock(name) as turn, open(path, "a", buffering=1) as journal:
-        journal.write(f"{turn.token}\n")
+        journal.write(f"{turn.fencing_token}\n")
         time.sleep(0.005)
-        journal.write(f"{turn.token}\n")
+        journal.write(f"{turn.fencing_token}\n")
 
 
 def run(call, key, value, revision, count, ttl):
@@ -42,6 +42,8 @@ def run(call, key, value, revision, count, ttl):
             return item.text if (item := kv.get(key, revision=revision or None)) else False
         case "put" | "swap":
             return kv.put(key, value, if_revision=revision if call == "swap" else None).mod_revision
+        case "repeat":
+            return kv.put(key, value, idempotency_key=unknown).mod_revision
         case "create":
             done = kv.txn(when=[Key(key).absent], then=[Put(key, value)], otherwise=[Get(key)])
             return done.succeeded or done.results[0].items[0].text
@@ -69,7 +71,7 @@ def run(call, key, value, revision, count, ttl):
             with open(value, "wb") as file:
                 file.writelines(kv.download(key))
         case "lock":
-            return (lock := held.enter_context(kv.campaign(key, value, ttl=ttl))).token
+            return (lock := held.enter_context(kv.campaign(key, value, ttl=ttl))).fencing_token
         case "guarded_put":
             return kv.txn(when=[lock.guard], then=[Put(key, value)]).succeeded
         case "wait_lost":
@@ -91,5 +93,6 @@ for line in sys.stdin:
     try:
         print(json.dumps({"returns": run(**json.loads(line))}))
     except kvstore.KvstoreError as error:
+        unknown = getattr(error, "idempotency_key", None)
         code = "unauthenticated" if isinstance(error, kvstore.UnauthenticatedError) else error.code
         print(json.dumps({"fails": code, "message": str(error)}))

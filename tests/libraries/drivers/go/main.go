@@ -28,7 +28,8 @@ var (
 	ctx = context.Background()
 	kv  = must(kvstore.New(kvstore.Config{
 		Timeout: must(time.ParseDuration(os.Args[1] + "s")), ReadNearest: os.Getenv("KVSTORE_ZONE") != ""}))
-	lock *kvstore.Lock
+	lock    *kvstore.Lock
+	unknown string
 )
 
 func must[T any](result T, err error) T {
@@ -95,6 +96,8 @@ func onKeys(s step, key string, value []byte) any {
 		return must(kv.Put(ctx, key, value)).ModRevision
 	case "swap":
 		return must(kv.Put(ctx, key, value, kvstore.IfRevision(s.Revision))).ModRevision
+	case "repeat":
+		return must(kv.Put(ctx, key, value, kvstore.IdempotencyKey(unknown))).ModRevision
 	case "create":
 		done := must(kv.Txn(ctx, kvstore.Txn{If: []kvstore.Condition{kvstore.Key(key).Absent()},
 			Then: []kvstore.Op{kvstore.Put(key, value)}, Else: []kvstore.Op{kvstore.Get(key)}}))
@@ -145,7 +148,7 @@ func inBackground(s step, key string, value []byte) any {
 		}
 	case "lock":
 		lock = must(kv.Campaign(ctx, key, value, s.TTL*time.Second))
-		return lock.Token
+		return lock.FencingToken
 	case "guarded_put":
 		return must(kv.Txn(ctx, kvstore.Txn{If: []kvstore.Condition{lock.Guard()}, Then: []kvstore.Op{kvstore.Put(key, nil)}})).Succeeded
 	case "wait_lost":
@@ -160,9 +163,9 @@ func inBackground(s step, key string, value []byte) any {
 		return inParallel(s.Count, func() {
 			turn := must(kv.Lock(ctx, key, 15*time.Second))
 			defer turn.Release()
-			fmt.Fprintln(journal, turn.Token)
+			fmt.Fprintln(journal, turn.FencingToken)
 			time.Sleep(5 * time.Millisecond)
-			fmt.Fprintln(journal, turn.Token)
+			fmt.Fprintln(journal, turn.FencingToken)
 		})
 	}
 	panic(s.Call)
@@ -172,6 +175,7 @@ func run(s step) (outcome map[string]any) {
 	defer func() {
 		if outcome == nil {
 			err := recover().(*kvstore.Error)
+			unknown = err.IdempotencyKey
 			if outcome = map[string]any{"fails": err.Code, "message": err.Message}; errors.Is(err, kvstore.ErrUnauthenticated) {
 				outcome["fails"] = "unauthenticated"
 			}

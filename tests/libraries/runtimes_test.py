@@ -1,0 +1,121 @@
+"""Goal: the libraries survive what programs do in their runtime.  Method: small programs that must succeed."""
+import subprocess
+
+from examples import FRAMES
+from harness import TIMEOUT, Cluster, equal
+from languages import build, environment
+
+
+def check(language, code, printed=""):
+    with Cluster() as cluster:
+        command = build(language, FRAMES[language.replace("java", "type")] % code, cluster.dir / "program")
+        done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT,
+                              env=environment(SERVER=f"localhost:{cluster[0].http_port}"))
+        equal((done.returncode, done.stdout, done.stderr), (0, printed, ""))
+
+
+def test_python_collects_a_view_on_its_own_thread():
+    check("python", """
+import gc
+class Collecting(bytes):
+    def __bytes__(self):
+        gc.collect()
+        return b""
+gc.disable()
+cycle = [kv.view("a/")]
+cycle += [cycle[0].__enter__(), cycle]
+del cycle
+kv.put("a", Collecting())
+""")
+
+
+def test_python_forks():
+    check("python", """
+import os, sys
+with kv.lock("job") as lock:
+    if os.fork() == 0:
+        sys.exit(lock.held or kv.put("a", "child").text != "child")
+    assert os.wait()[1] == 0 and kv.leader("job").key == lock.key
+""")
+
+
+def test_python_works_until_the_exit():
+    check("python", """
+import atexit, io, threading
+atexit.register(lambda: print(kv.get("a").text))
+threading.Thread(target=lambda: threading.main_thread().join() or kv.upload("a", io.BytesIO(b"late"))).start()
+""", "late\n")
+
+
+def test_python_leaves_the_queue_of_a_lock():
+    check("python", """
+import contextlib, signal
+def interrupt(*_):
+    first.close()
+    time.sleep(0.5)  # the waiter wins meanwhile
+    raise KeyboardInterrupt
+(first := contextlib.ExitStack()).enter_context(kv.lock("job", timeout=0))
+for timeout in (0, 1):
+    with contextlib.suppress(TimeoutError), kv.lock("job", timeout=timeout):
+        assert False
+signal.signal(signal.SIGALRM, interrupt)
+signal.alarm(1)
+try:
+    with kv.lock("job"):
+        assert False
+except KeyboardInterrupt:
+    assert None in kv.observe("job")
+""")
+
+
+def test_python_close_ends_a_watch():
+    check("python", """
+import threading
+kv = kvstore.Client(timeout=1000)
+try:
+    for change in kv.watch("a", from_revision=kv.put("a", "").mod_revision):
+        threading.Timer(0.2, kv.close).start()
+except kvstore.KvstoreError as error:
+    print(error.code)
+""", "closed\n")
+
+
+def test_python_close_leaves_the_queue():
+    check("python", """
+import contextlib, threading
+other = kvstore.Client()
+with kv.lock("job") as lock:
+    changes = kv.watch(kvstore.Prefix("job/"), from_revision=lock.fencing_token + 1)
+    threading.Thread(target=lambda: next(changes) and other.close()).start()
+    with contextlib.suppress(kvstore.KvstoreError), other.lock("job", ttl=1000):
+        assert False
+    assert next(changes).item is None
+""")
+
+
+def test_python_helps_a_beginner():
+    check("python", """
+import pydoc, pytest
+assert "localhost" not in pydoc.render_doc(kvstore.Client), "the help shows the environment"
+with pytest.warns(RuntimeWarning, match="with client.lock"):
+    kv.lock("job")
+with kv.view("a/") as view, pytest.raises(ValueError, match="whole key"):
+    view.get("b")
+""")
+
+
+def test_node_abandons_a_download():
+    check("javascript", """
+for (const size of [10, 20_000, 3e6]) {
+  await kv.put("a", new Uint8Array(size));
+  for await (const piece of kv.download("a")) break;
+}
+""")
+
+
+def test_node_refuses_unknown_options():
+    check("javascript", """
+import assert from "node:assert";
+assert.throws(() => op.put("a", "", { ifAbsent: true }), /ifAbsent/);
+await assert.rejects(kv.put("a", "", { ttl: 5 }), /ttlMs/);
+""")
