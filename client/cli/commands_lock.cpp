@@ -1,13 +1,8 @@
 // The lock command, which runs another command while holding a lock.
-//
-// A lock is a queue of keys named KEY/LEASE, each attached to one contender's lease.  The oldest
-// key holds the lock.  Every other contender waits for its predecessor's key to be deleted.
 #include <cstring>
-#include <thread>
 
 #include <kvstore/client/async.hpp>
 
-#include <fmt/format.h>
 #include <unistd.h>
 
 #include "child_process.hpp"
@@ -31,11 +26,6 @@ constexpr int kExitSignal = 128;  // plus the signal number
 
 constexpr std::chrono::milliseconds kRetryPause{300};
 
-struct Contender {
-  std::string key;
-  uint64_t revision = 0;  // increases with each holder
-};
-
 bool is_temporary_failure(const client::Error& error) {
   return error.kind == client::ErrorKind::kUnreachable ||
          error.kind == client::ErrorKind::kNoLeader;
@@ -46,74 +36,6 @@ std::string describe_self() {
   char host[256] = "";
   ::gethostname(host, sizeof host - 1);
   return std::string(host) + " pid " + std::to_string(::getpid());
-}
-
-// Returns false for other keys under the lock's prefix: ordinary data, and nested locks.
-bool is_contender(const client::Item& item, const std::string& prefix) {
-  // etcd's clients share the queue, but write the lease in hexadecimal.
-  return item.lease != 0 && (item.key == prefix + std::to_string(item.lease) ||
-                             item.key == fmt::format("{}{:x}", prefix, item.lease));
-}
-
-// Returns the key before `own` in the queue, or nullopt if `own` is first.  Fails if `own` no
-// longer exists.
-client::Result<std::optional<client::Item>> find_predecessor(client::Client& client,
-                                                             const std::string& prefix,
-                                                             const Contender& own,
-                                                             uint64_t* revision) {
-  std::optional<client::Item> before;
-  bool own_key_exists = false;
-  client::ListOptions queue;
-  queue.prefix = prefix;
-  queue.limit = 0;
-  const auto listed = client.stream(queue, [&](const client::Item& item) {
-    if (item.key == own.key) {
-      own_key_exists = true;
-    } else if (is_contender(item, prefix) && item.create_revision < own.revision &&
-               (!before || item.create_revision > before->create_revision)) {
-      before = item;
-    }
-    return true;
-  });
-  if (!listed) return listed.error();
-  if (!own_key_exists) {
-    return client::Error{client::ErrorKind::kNotFound, "lease_not_found", "the lease has ended"};
-  }
-  *revision = listed->info.revision;
-  return before;
-}
-
-// Joins the queue and blocks until the key for `lease` is first.
-client::Result<Contender> wait_for_lock(
-    client::Client& client, const std::string& name, uint64_t lease,
-    const std::function<void(const std::string& holder)>& on_wait) {
-  const std::string prefix = name + "/";
-  Contender own{prefix + std::to_string(lease), 0};
-  const auto put = client.put(own.key, describe_self(), {}, {lease, {}});
-  if (!put) return put.error();
-  own.revision = put->revision;
-  while (true) {
-    uint64_t revision = 0;
-    const auto before = find_predecessor(client, prefix, own, &revision);
-    if (before && !*before) return own;
-    client::Error error;
-    if (before) {
-      on_wait((*before)->value);
-      client::WatchOptions watch;
-      watch.key = (*before)->key;
-      watch.from_revision = revision + 1;
-      const auto end = client.watch(watch, [](const client::Change& change) {
-        return change.kind != client::ChangeKind::kDelete;
-      });
-      if (end || end.error().code == "compacted") continue;
-      error = end.error();
-    } else {
-      error = before.error();
-    }
-    // Retries are limited by the lifetime of the lease.
-    if (!is_temporary_failure(error)) return error;
-    std::this_thread::sleep_for(kRetryPause);
-  }
 }
 
 class Lock {
@@ -152,28 +74,30 @@ class Lock {
   }
 
   void join_lock_queue() {
-    const auto on_wait = [this](const std::string& holder) {
-      loop_.post([this, holder] {
+    const auto on_wait = [this](const client::LockContender& before) {
+      loop_.post([this, holder = before.value] {
         if (io_.progress) io_.err << "waiting for " << escape(holder) << '\n' << std::flush;
         if (!wait_until_ && options_.wait.count() != 0) wait_until_ = Clock::now() + options_.wait;
       });
     };
     client_.submit_then(
         [name = options_.key, lease = lease_, on_wait](client::Client& c) {
-          return wait_for_lock(c, name, lease, on_wait);
+          return c.lock(name, lease, describe_self(), on_wait);
         },
-        [this](client::Result<Contender> held) { loop_.post([this, held] { on_acquired(held); }); },
+        [this](client::Result<client::LockContender> held) {
+          loop_.post([this, held] { on_acquired(held); });
+        },
         waiting_);
   }
 
-  void on_acquired(const client::Result<Contender>& held) {
+  void on_acquired(const client::Result<client::LockContender>& held) {
     if (exit_code_) return;
     if (!held) return fail_with(held.error());
     wait_until_.reset();
     io_.out.flush();
     const int error = child_.start(options_.command_line,
                                    {"KVSTORE_LOCK_KEY=" + held->key,
-                                    "KVSTORE_LOCK_REVISION=" + std::to_string(held->revision)},
+                                    "KVSTORE_LOCK_REVISION=" + std::to_string(held->fencing_token)},
                                    loop_.inherited_mask());
     if (error == 0) return;
     fail_locally(options_, io_, options_.command_line.front() + ": " + std::strerror(error));

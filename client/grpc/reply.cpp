@@ -87,6 +87,19 @@ Document results_document(const Operations& ops, const OperationResults& results
   return out;
 }
 
+Document event_document(const v1::Event& event) {
+  Document out = to_document(event.item());
+  out["type"] = event.type() == v1::Event::PUT ? "put" : "delete";
+  out["revision"] = event.item().mod_revision();
+  out["more"] = event.more();
+  if (event.has_prev()) out["prev"] = to_document(event.prev());
+  if (event.has_time_ms()) out["time_ms"] = event.time_ms();
+  if (event.has_user()) out["user"] = event.user();
+  if (event.has_user_id()) out["user_id"] = event.user_id();
+  if (event.expired()) out["expired"] = true;
+  return out;
+}
+
 Document response_document(const Message& request, const Message& response) {
   if (const auto* txn = dynamic_cast<const v1::TxnResponse*>(&response)) {
     const auto& sent = static_cast<const v1::TxnRequest&>(request);
@@ -99,6 +112,13 @@ Document response_document(const Message& request, const Message& response) {
     const Operations& ops = static_cast<const v1::BatchRequest&>(request).operations();
     return {{"results", results_document(ops, batch->results())},
             {"revision", batch->header().revision()}};
+  }
+  if (const auto* history = dynamic_cast<const v1::HistoryResponse*>(&response)) {
+    Document events = Document::array();
+    for (const v1::Event& event : history->events()) events.push_back(event_document(event));
+    return {{"events", std::move(events)},
+            {"cursor", history->cursor()},
+            {"oldest_revision", history->oldest_revision()}};
   }
   return to_document(response);
 }
@@ -166,6 +186,7 @@ void GrpcReply::add_item(const v1::Item& item) {
   expect_valid(missing_bytes_ == 0);
   missing_bytes_ = item.value_bytes();
   ++item_count_;
+  if (request_.method() == "Export" && !http_.sink) return;  // only the count is wanted
   if (is_raw()) {
     expect_valid(item_count_ == 1);
     response_.headers.emplace_back("ETag", entity_tag(item.mod_revision()));
@@ -184,14 +205,7 @@ void GrpcReply::add_events(const v1::WatchResponse& response) {
   if (response.events().empty()) {
     write_line({{"type", "progress"}, {"revision", response.header().revision()}});
   }
-  for (const v1::Event& event : response.events()) {
-    Document line = to_document(event.item());
-    line["type"] = event.type() == v1::Event::PUT ? "put" : "delete";
-    line["revision"] = event.item().mod_revision();
-    line["more"] = event.more();
-    if (event.has_prev()) line["prev"] = to_document(event.prev());
-    write_line(line);
-  }
+  for (const v1::Event& event : response.events()) write_line(event_document(event));
 }
 
 void GrpcReply::add_error(const v1::Error& error) {
@@ -201,7 +215,7 @@ void GrpcReply::add_error(const v1::Error& error) {
     response_.headers.emplace_back("ETag", entity_tag(error.current_revision()));
     if (error.retryable()) response_.headers.emplace_back("Retry-After", "1");
     response_.body = line_of(document);
-  } else if (request_.method() == "Export" || request_.method() == "Watch") {
+  } else if (http_.sink && (request_.method() == "Export" || request_.method() == "Watch")) {
     write_line(document);
   } else {
     throw ExchangeFailure{ExchangeEnd::kConnectionLost, error.message()};

@@ -35,6 +35,7 @@ constexpr Route kRoutes[] = {
     {"POST", "/txn", "Txn"},
     {"POST", "/batch", "Batch"},
     {"GET", "/watch", "Watch"},
+    {"GET", "/history", "History"},
     {"POST", "/leases", "GrantLease"},
     {"POST", "/leases/*/keepalive", "KeepAlive", "id"},
     {"GET", "/leases/*", "GetLease", "id"},
@@ -181,6 +182,11 @@ GrpcRequest::GrpcRequest(const HttpRequest& request, const std::string& cluster_
   std::string name = parse_target(request, &fields);
   add_headers(request.headers, &fields);
   if (name == "List" && request.sink) name = "Export";
+  // The service has no call that counts a range of any size, so GrpcReply counts the keys.
+  if (fields.erase("count_only") != 0) {
+    name = "Export";
+    fields["keys_only"] = true;
+  }
   if (name == "Put") {
     value_ = request.body;
     fields["value_bytes"] = value_->bytes;

@@ -1,7 +1,6 @@
 #include "caller.hpp"
 
 #include <algorithm>
-#include <thread>
 #include <utility>
 
 #include "nearest.hpp"
@@ -333,11 +332,7 @@ bool Caller::wait_for_next_round(Progress& progress) const {
   // Retry-After is only a general estimate.  A few earlier retries find a new leader sooner.
   const auto wait = std::min(progress.backoff, std::max(progress.retry_after, kBackoffFirst));
   if (left <= wait + std::min(kAttemptMin, timeout_ / 3)) return false;
-  if (limits_.cancel) {
-    limits_.cancel->state().sleep(wait);
-  } else {
-    std::this_thread::sleep_for(wait);
-  }
+  sleep_unless_cancelled(limits_, wait);
   progress.backoff = std::min(progress.backoff * 2, kBackoffLast);
   progress.hops = 0;
   return true;

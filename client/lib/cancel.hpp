@@ -4,6 +4,7 @@
 #include <chrono>
 #include <condition_variable>
 #include <mutex>
+#include <thread>
 #include <vector>
 
 #include <kvstore/client/limits.hpp>
@@ -24,6 +25,15 @@ class CancelState {
   bool cancelled_ = false;
   std::vector<int> sockets_;  // duplicated, so that a descriptor cannot be closed and reused
 };
+
+// Sleeps for `time`, or until the token in `limits` is cancelled.
+inline void sleep_unless_cancelled(const CallLimits& limits, std::chrono::milliseconds time) {
+  if (limits.cancel) {
+    limits.cancel->state().sleep(time);
+  } else {
+    std::this_thread::sleep_for(time);
+  }
+}
 
 // Registers a socket to be shut down on cancellation, for the lifetime of the guard.
 class CancelGuard {

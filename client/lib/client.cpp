@@ -8,6 +8,7 @@
 #include "item_lines.hpp"
 #include "percent.hpp"
 #include "request_id.hpp"
+#include "txn_codec.hpp"
 
 namespace kvstore::client {
 namespace {
@@ -48,6 +49,25 @@ std::string list_query(const ListOptions& options, uint64_t limit) {
   return query;
 }
 
+std::string read_range_query(const KeyRange& range) {
+  return range.kind == KeyRange::Kind::kAll ? "" : "&" + range_query(range);
+}
+
+std::string history_query(const KeyRange& range, const HistoryOptions& options) {
+  ReadOptions read;
+  read.consistency = options.consistency;
+  read.revision = options.revision;
+  std::string query = read_query(read);
+  query += range.kind == KeyRange::Kind::kKey ? "&key=" + percent_encode(range.key)
+                                              : read_range_query(range);
+  if (options.from_revision != 0)
+    query += "&from_revision=" + std::to_string(options.from_revision);
+  if (options.with_prev) query += "&prev=true";
+  if (options.keys_only) query += "&keys_only=true";
+  return query;
+}
+
+constexpr const char* kStuckCursor = "next page: the cursor did not advance";
 constexpr const char* kClusterIdExample = "0f3a2b1c-5d4e-4f60-8a7b-9c0d1e2f3a4b";
 
 // Checks for the servers' format: groups of lowercase hexadecimal digits.
@@ -177,29 +197,78 @@ Result<DeleteResult> Client::del(std::string_view key, const Condition& conditio
   return DeleteResult{get_number(*document, "deleted"), response->info};
 }
 
+Result<ListPage> Client::read_page(std::string query, const std::string& cursor) {
+  if (!cursor.empty()) query += "&cursor=" + percent_encode(cursor);
+  auto response = impl_->run(key_read_call(kApi + "/kv", std::move(query)));
+  if (!response) return response.error();
+  auto page = parse_page(response->http.body);
+  if (!page) return malformed(*response, "list of keys");
+  if (!cursor.empty() && page->cursor == cursor) return malformed(*response, kStuckCursor);
+  page->info = response->info;
+  return std::move(*page);
+}
+
+Result<ListPage> Client::list_page(const KeyRange& range, const ReadOptions& read,
+                                   const std::string& cursor) {
+  return read_page(
+      read_query(read) + read_range_query(range) + "&limit=" + std::to_string(kPageItems), cursor);
+}
+
+Result<ListResult> Client::count(const KeyRange& range, const ReadOptions& read) {
+  const std::string query = read_query(read) + read_range_query(range) + "&count_only=true";
+  auto response = impl_->run(key_read_call(kApi + "/kv", query));
+  if (!response) return response.error();
+  const auto document = parse_object(response->http.body);
+  if (!document || !document->contains("count")) return malformed(*response, "count of keys");
+  return ListResult{get_number(*document, "count"), false, response->info};
+}
+
 Result<ListResult> Client::list(const ListOptions& options, const ItemSink& sink) {
   ListResult result;
   std::string cursor;
   while (true) {
     const uint64_t left = options.limit == 0 ? kPageItems : options.limit - result.count;
-    std::string query = list_query(options, std::min(left, kPageItems));
-    if (!cursor.empty()) query += "&cursor=" + percent_encode(cursor);
-    auto response = impl_->run(key_read_call(kApi + "/kv", std::move(query)));
-    if (!response) return response.error();
-    auto page = parse_page(response->http.body);
-    if (!page) return malformed(*response, "list of keys");
-    result.info = response->info;
+    auto page = read_page(list_query(options, std::min(left, kPageItems)), cursor);
+    if (!page) return page.error();
+    result.info = page->info;
     for (const Item& item : page->items) {
       if (!sink(item)) return Error{ErrorKind::kCancelled, "cancelled", "stopped by the caller"};
       ++result.count;
     }
     if (page->cursor.empty()) return result;
-    if (page->cursor == cursor)
-      return malformed(*response, "next page: the cursor did not advance");
     cursor = std::move(page->cursor);
     result.more = options.limit != 0 && result.count >= options.limit;
     if (result.more) return result;
   }
+}
+
+Result<HistoryResult> Client::history(const KeyRange& range, const HistoryOptions& options,
+                                      const ChangeSink& sink) {
+  if (range.kind == KeyRange::Kind::kKey && range.key.empty())
+    return invalid_argument("the key is empty");
+  const uint64_t limit = options.limit == 0 ? UINT64_MAX : options.limit;
+  HistoryResult result;
+  std::string cursor;
+  do {
+    std::string query = history_query(range, options);
+    query += "&limit=" + std::to_string(std::min(limit - result.count, kPageItems));
+    if (!cursor.empty()) query += "&cursor=" + percent_encode(cursor);
+    auto response = impl_->run(key_read_call(kApi + "/history", std::move(query)));
+    if (!response) return response.error();
+    auto page = parse_history(response->http.body);
+    if (!page) return malformed(*response, "history");
+    if (!cursor.empty() && page->cursor == cursor) return malformed(*response, kStuckCursor);
+    if (cursor.empty()) result.info = response->info;
+    result.oldest_revision = page->oldest_revision;
+    for (const Change& change : page->changes) {
+      ++result.count;
+      result.more = !sink(change);
+      if (result.more) return result;
+    }
+    cursor = std::move(page->cursor);
+    result.more = !cursor.empty();
+  } while (result.more && result.count < limit);
+  return result;
 }
 
 Result<WatchEnd> Client::watch(const WatchOptions& given, const ChangeSink& sink) {

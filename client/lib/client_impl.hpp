@@ -94,6 +94,12 @@ class Client::Impl {
     limits_ = limits;
     caller_.set_limits(std::move(limits));
   }
+  const CallLimits& limits() const { return limits_; }
+  // The deadline of a call that starts now.
+  Deadline deadline() const {
+    return std::min<Deadline>(Clock::now() + timeout_, limits_.deadline.value_or(Deadline::max()));
+  }
+
   // A watch uses its own connections, separate from those of other calls.
   Result<WatchEnd> watch(const WatchOptions& options, const ChangeSink& sink) {
     std::vector<Endpoint> servers = servers_;
@@ -107,9 +113,7 @@ class Client::Impl {
   Credentials* credentials() { return shared_.credentials.get(); }
   // Requires credentials().
   Credentials::State acquire_token() {
-    const Deadline deadline = Clock::now() + timeout_;
-    return credentials()->acquire(std::min(deadline, limits_.deadline.value_or(deadline)),
-                                  limits_.cancel ? &limits_.cancel->state() : nullptr);
+    return credentials()->acquire(deadline(), limits_.cancel ? &limits_.cancel->state() : nullptr);
   }
 
   Caller& caller() { return caller_; }

@@ -147,6 +147,19 @@ std::optional<ListPage> parse_page(const std::string& text) {
   return page;
 }
 
+std::optional<HistoryPage> parse_history(const std::string& text) {
+  const auto document = parse_object(text);
+  const Json* events = document ? find_array(*document, "events") : nullptr;
+  if (events == nullptr) return std::nullopt;
+  HistoryPage page{{}, get_string(*document, "cursor"), get_number(*document, "oldest_revision")};
+  for (const Json& event : *events) {
+    auto change = read_change(event);
+    if (!change) return std::nullopt;
+    page.changes.push_back(std::move(*change));
+  }
+  return page;
+}
+
 std::optional<ClusterStatus> parse_status(const std::string& text) {
   const auto document = parse_object(text);
   if (!document) return std::nullopt;

@@ -12,11 +12,6 @@
 
 namespace kvstore::client {
 
-struct ListPage {
-  std::vector<Item> items;
-  std::string cursor;  // empty: this is the last page
-};
-
 // Returns nullopt if `object` is not a valid item.
 std::optional<Item> item_of(const Json& object);
 
@@ -31,6 +26,12 @@ struct LeasePage {
   bool more = false;
 };
 std::optional<LeasePage> parse_leases(const std::string& text);
+struct HistoryPage {
+  std::vector<Change> changes;
+  std::string cursor;  // empty: this is the last page
+  uint64_t oldest_revision = 0;
+};
+std::optional<HistoryPage> parse_history(const std::string& text);
 std::optional<AddResult> parse_add(const std::string& text);
 std::optional<Health> parse_health(const std::string& text);
 

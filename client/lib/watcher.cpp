@@ -1,7 +1,6 @@
 #include "watcher.hpp"
 
 #include <algorithm>
-#include <thread>
 
 #include "percent.hpp"
 #include "response.hpp"
@@ -38,11 +37,7 @@ Result<WatchEnd> Watcher::run() {
         return Error{ErrorKind::kUnreachable, "unreachable",
                      "no server can serve the watch" + notes_};
       }
-      if (limits_.cancel) {
-        limits_.cancel->state().sleep(backoff);
-      } else {
-        std::this_thread::sleep_for(backoff);
-      }
+      sleep_unless_cancelled(limits_, backoff);
       backoff = std::min(backoff * 2, kReconnectDelayLast);
       notes_.clear();
     }

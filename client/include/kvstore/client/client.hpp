@@ -27,8 +27,10 @@
 #include <string_view>
 #include <vector>
 
+#include <kvstore/client/history.hpp>
 #include <kvstore/client/keyspace.hpp>
 #include <kvstore/client/limits.hpp>
+#include <kvstore/client/lock.hpp>
 #include <kvstore/client/result.hpp>
 #include <kvstore/client/txn.hpp>
 #include <kvstore/client/types.hpp>
@@ -64,6 +66,12 @@ class Client {
                         const Condition& condition = {}, const Lifetime& lifetime = {},
                         const RequestId& request = {});
 
+  // Reads `key`, and writes the result of `change` if the key is still the same.  Otherwise it
+  // waits for a random time and starts again, so `change` may run several times.  The key keeps its
+  // lease, or its TTL, which starts again.  Returns kConditionFailed if conflicts outlast the
+  // timeout.
+  Result<PutResult> update(std::string_view key, const UpdateFunction& change);
+
   // Returns the key's value and revision numbers, or kNotFound if the key does not exist.
   Result<GetResult> get(std::string_view key, const ReadOptions& options = {});
   // Streams only the value to `sink`, using bounded memory.  Progress restarts the timeout.
@@ -78,6 +86,17 @@ class Client {
   // Like list(), but streams a single revision, including large values, using bounded memory.  Once
   // an item has been delivered, a lost connection is not retried and results in kUnreachable.
   Result<ListResult> stream(const ListOptions& options, const ItemSink& sink);
+  // Returns up to 1,000 items of `range`, without large values.  `cursor` is that of the previous
+  // page.  Set read.revision to get all pages from the same state.
+  Result<ListPage> list_page(const KeyRange& range, const ReadOptions& read = {},
+                             const std::string& cursor = {});
+  // Returns the number of keys in `range`, in ListResult::count.
+  Result<ListResult> count(const KeyRange& range, const ReadOptions& read = {});
+
+  // Delivers the past changes of `range` with their time and user, newest first, until the sink
+  // returns false.  For a single key, the last one may be older than the compaction.
+  Result<HistoryResult> history(const KeyRange& range, const HistoryOptions& options,
+                                const ChangeSink& sink);
 
   // Delivers every change from a given revision, exactly once and in order.  Blocks until the sink
   // returns false.  If the connection ends, the watch resumes at the same point on any server.  The
@@ -97,6 +116,18 @@ class Client {
   // Revokes the lease and deletes its keys, up to 1,000 per revision.
   Result<RevokeResult> revoke_lease(uint64_t id);
   Result<LeaseList> list_leases();
+
+  // Joins the queue of the lock `name` and blocks until `lease` holds the lock.  An election is the
+  // same queue, with the candidate's name or address as `value`.  A second call with the same lease
+  // keeps the position and replaces the value.  `on_wait` gets each contender that is waited for.
+  //
+  // Another thread must renew the lease, also during this call.  To release the lock, or to leave
+  // the queue after an error, revoke the lease.  Only the token of limit_calls() interrupts the
+  // wait.  Returns kNotFound, code "lease_not_found", if the lease has ended when its turn comes.
+  Result<LockContender> lock(const std::string& name, uint64_t lease, std::string_view value = {},
+                             const std::function<void(const LockContender&)>& on_wait = {});
+  // Returns the holder of a lock, which is also the leader of an election.
+  Result<LockState> lock_holder(const std::string& name);
 
   // Runs a transaction atomically.  A failed comparison is not an error: `succeeded` is false and
   // the results come from else_ops.
@@ -204,6 +235,7 @@ class Client {
   Result<std::string> mirror_json(const std::string& verb, std::string_view document = {});
 
  private:
+  Result<ListPage> read_page(std::string query, const std::string& cursor);
   Result<AddResult> admit(std::string_view document);
   Result<CompactResult> discard_history(const char* path, uint64_t revision);
   Result<std::string> request_json(const std::string& method, const std::string& target,

@@ -166,6 +166,11 @@ struct GetResult {
   ResponseInfo info;
 };
 
+// Computes a key's new value.  `current` is unset if the key does not exist.  Return nullopt to
+// write nothing and stop the call with kCancelled.
+using UpdateFunction =
+    std::function<std::optional<std::string>(const std::optional<Item>& current)>;
+
 struct ListOptions {
   std::string prefix;
   uint64_t limit = 1000;  // 0: no limit
@@ -180,6 +185,12 @@ using ItemSink = std::function<bool(const Item& item)>;
 struct ListResult {
   uint64_t count = 0;  // items delivered
   bool more = false;   // the listing was truncated by the limit
+  ResponseInfo info;
+};
+
+struct ListPage {
+  std::vector<Item> items;  // may be empty even if further pages follow
+  std::string cursor;       // empty: this is the last page
   ResponseInfo info;
 };
 

@@ -1,0 +1,28 @@
+// Result types for Client::lock() and Client::lock_holder().
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include <kvstore/client/types.hpp>
+
+namespace kvstore::client {
+
+// A client that holds a lock or waits for it.
+struct LockContender {
+  std::string key;  // NAME/LEASE; a transaction can check that it still exists
+  std::string value;
+  uint64_t fencing_token = 0;  // the key's create_revision, which increases with each holder
+
+  bool operator==(const LockContender& other) const {
+    return key == other.key && value == other.value && fencing_token == other.fencing_token;
+  }
+};
+
+struct LockState {
+  std::optional<LockContender> holder;  // unset: the lock is free
+  ResponseInfo info;                    // to see the next change, watch NAME/ from revision + 1
+};
+
+}  // namespace kvstore::client

@@ -1,0 +1,94 @@
+// Locks and elections.
+//
+// A lock is a queue of keys named NAME/LEASE, each attached to one contender's lease.  The oldest
+// key holds the lock.  Every other contender waits for its predecessor's key to be deleted.
+#include <charconv>
+
+#include "cancel.hpp"
+#include "client_impl.hpp"
+
+namespace kvstore::client {
+namespace {
+
+using ContenderSink = std::function<void(const LockContender&)>;
+
+constexpr std::chrono::milliseconds kQueueRetryPause{300};
+
+// Returns false for other keys under the lock's prefix: ordinary data, and nested locks.
+bool is_contender(const Item& item, const std::string& prefix) {
+  // etcd's clients share the queue, but write the lease in hexadecimal.
+  char digits[16];
+  const std::string hex(digits, std::to_chars(digits, std::end(digits), item.lease, 16).ptr);
+  return item.lease != 0 &&
+         (item.key == prefix + std::to_string(item.lease) || item.key == prefix + hex);
+}
+
+Result<ListResult> read_queue(Client& client, const std::string& name, const ContenderSink& sink) {
+  ListOptions queue;
+  queue.prefix = name + "/";
+  queue.limit = 0;
+  return client.stream(queue, [&](const Item& item) {
+    if (is_contender(item, queue.prefix)) sink({item.key, item.value, item.create_revision});
+    return true;
+  });
+}
+
+// Returns true if `own` is first in the queue.  Otherwise returns when that may have changed.
+Result<bool> await_turn(Client& client, const std::string& name, LockContender* own,
+                        const ContenderSink& on_wait) {
+  LockContender before;
+  uint64_t own_token = 0;
+  const auto listed = read_queue(client, name, [&](const LockContender& other) {
+    if (other.key == own->key) {
+      own_token = other.fencing_token;
+    } else if (other.fencing_token < own->fencing_token &&
+               other.fencing_token > before.fencing_token) {
+      before = other;
+    }
+  });
+  if (!listed) return listed.error();
+  if (own_token == 0) return Error{ErrorKind::kNotFound, "lease_not_found", "the lease has ended"};
+  // The tokens differ if an earlier call created the key.
+  if (std::exchange(own->fencing_token, own_token) != own_token) return false;
+  if (before.key.empty()) return true;
+  if (on_wait) on_wait(before);
+  WatchOptions watch;
+  watch.key = before.key;
+  watch.from_revision = listed->info.revision + 1;
+  const auto end =
+      client.watch(watch, [](const Change& change) { return change.kind != ChangeKind::kDelete; });
+  if (!end && end.error().code != "compacted") return end.error();
+  return false;
+}
+
+}  // namespace
+
+Result<LockContender> Client::lock(const std::string& name, uint64_t lease, std::string_view value,
+                                   const ContenderSink& on_wait) {
+  if (lease == 0) return invalid_argument("a lock needs a lease: call grant_lease() first");
+  LockContender own{name + "/" + std::to_string(lease), std::string(value)};
+  const auto joined = put(own.key, value, {}, {lease, {}});
+  if (!joined) return joined.error();
+  own.fencing_token = joined->revision;
+  while (true) {
+    const auto is_first = await_turn(*this, name, &own, on_wait);
+    if (is_first && *is_first) return own;
+    if (is_first) continue;
+    const ErrorKind kind = is_first.error().kind;
+    const bool is_temporary = kind == ErrorKind::kUnreachable || kind == ErrorKind::kNoLeader;
+    if (!is_temporary || Clock::now() >= impl_->limits().deadline.value_or(Deadline::max()))
+      return is_first.error();
+    sleep_unless_cancelled(impl_->limits(), kQueueRetryPause);
+  }
+}
+
+Result<LockState> Client::lock_holder(const std::string& name) {
+  std::optional<LockContender> first;
+  const auto listed = read_queue(*this, name, [&](const LockContender& contender) {
+    if (!first || contender.fencing_token < first->fencing_token) first = contender;
+  });
+  if (!listed) return listed.error();
+  return LockState{std::move(first), listed->info};
+}
+
+}  // namespace kvstore::client
