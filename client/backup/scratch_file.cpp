@@ -63,10 +63,18 @@ Status ScratchFile::append(Bytes bytes) {
   return write_all(fd(), name_, bytes);
 }
 
+Status ScratchFile::truncate(uint64_t bytes) {
+  bytes_ = bytes;
+  return ::ftruncate(fd(), static_cast<off_t>(bytes)) == 0 ? Status() : file_error(name_);
+}
+
+bool ScratchFile::read(uint64_t offset, void* buffer, size_t bytes) const {
+  return ::pread(fd(), buffer, bytes, static_cast<off_t>(offset)) == static_cast<ssize_t>(bytes);
+}
+
 bool ScratchFile::matches(uint64_t offset, Bytes bytes) const {
   std::string own(bytes.size(), '\0');
-  const ssize_t count = ::pread(fd(), own.data(), own.size(), static_cast<off_t>(offset));
-  return count == static_cast<ssize_t>(own.size()) && own == bytes;
+  return read(offset, own.data(), own.size()) && own == bytes;
 }
 
 }  // namespace kvstore::backup

@@ -42,6 +42,10 @@ class ScratchFile {
   static Result<ScratchFile> create();
 
   Status append(Bytes bytes);
+  // Discards everything after the first `bytes` bytes.
+  Status truncate(uint64_t bytes);
+  // Returns false unless all `bytes` bytes at `offset` were read.
+  bool read(uint64_t offset, void* buffer, size_t bytes) const;
   // Returns true if the file has exactly these bytes at `offset`.
   bool matches(uint64_t offset, Bytes bytes) const;
   uint64_t bytes() const { return bytes_; }

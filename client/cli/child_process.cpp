@@ -39,14 +39,21 @@ bool is_in_foreground() {
 
 }  // namespace
 
+int start_failure_code(int error) {
+  return error == ENOENT ? 127 : 126;
+}
+
 int ChildProcess::start(const std::vector<std::string>& command,
-                        const std::vector<std::string>& variables, const sigset_t& mask) {
+                        const std::vector<std::string>& variables, const sigset_t& mask,
+                        int input) {
   const std::vector<std::string> all_variables = environment_with(variables);
   const std::vector<char*> arguments = pointers_to(command);
   const std::vector<char*> environment = pointers_to(all_variables);
   has_own_group_ = !is_in_foreground();
   // Adopt orphaned descendants, so that their exit raises SIGCHLD here.
   ::prctl(PR_SET_CHILD_SUBREAPER, 1);
+  // If SIGCHLD was inherited as ignored, the child's exit status would be discarded.
+  ::signal(SIGCHLD, SIG_DFL);
   int report[2];  // closed by a successful exec
   if (::pipe2(report, O_CLOEXEC) != 0) return errno;
   const pid_t parent = ::getpid();
@@ -56,6 +63,7 @@ int ChildProcess::start(const std::vector<std::string>& command,
     if (has_own_group_) ::setpgid(0, 0);
     ::prctl(PR_SET_PDEATHSIG, SIGTERM);
     ::sigprocmask(SIG_SETMASK, &mask, nullptr);
+    if (input >= 0) ::dup2(input, STDIN_FILENO);
     errno = ESRCH;
     if (::getppid() == parent) ::execvpe(arguments[0], arguments.data(), environment.data());
     const int error = errno;
@@ -92,6 +100,14 @@ std::optional<int> ChildProcess::reap() {
     if (pid == pid_) code = WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
   }
   return code;
+}
+
+int ChildProcess::wait() {
+  while (true) {
+    siginfo_t info{};
+    ::waitid(P_ALL, 0, &info, WEXITED | WNOWAIT);
+    if (const auto code = reap()) return *code;
+  }
 }
 
 }  // namespace kvstore::cli

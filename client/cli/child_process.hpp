@@ -10,15 +10,18 @@
 
 namespace kvstore::cli {
 
+// Returns the exit code that env(1) has for an error of ChildProcess::start().
+int start_failure_code(int error);
+
 // The child receives SIGTERM if this process exits first.  In the foreground of a terminal, the
 // child shares this process group so that it can read input.  Otherwise it has its own group, so
 // signals also reach its children.
 class ChildProcess {
  public:
   // Starts `command`, adding `variables` ("NAME=VALUE") to the inherited environment.  Returns 0 on
-  // success, or an errno value.
+  // success, or an errno value.  If `input` is a descriptor, it becomes the standard input.
   int start(const std::vector<std::string>& command, const std::vector<std::string>& variables,
-            const sigset_t& mask);
+            const sigset_t& mask, int input = -1);
 
   // Returns true until the child and the rest of its own process group have been reaped.
   bool is_running() const;
@@ -28,6 +31,8 @@ class ChildProcess {
   // Reaps all exited descendants.  If the child is one, returns its exit code (128 + N for signal
   // N).
   std::optional<int> reap();
+  // Blocks until the child has exited, and returns its exit code as reap() does.
+  int wait();
 
  private:
   pid_t pid_ = 0;

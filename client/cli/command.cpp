@@ -136,6 +136,51 @@ void add_consistency(CLI::App& app, Options& options) {
       ->type_name("LEVEL");
 }
 
+void add_read_options(CLI::App& app, Options& options) {
+  add_consistency(app, options);
+  add_duration(app, "--max-staleness", options.read.max_staleness, 1ms, 1h,
+               "With --consistency stale: fail if the data may be older than this, 1ms to 1h "
+               "(default: no limit)");
+  add_number(app, "--min-revision", options.read.min_revision,
+             "Wait until the node has applied this revision; 0: any")
+      ->capture_default_str();
+  add_number(app, "--revision", options.read.revision, "Read at this revision; 0: the latest")
+      ->capture_default_str();
+}
+
+void check_read_options(const client::ReadOptions& read) {
+  require(!read.max_staleness || read.consistency == client::Consistency::kStale,
+          "--max-staleness needs --consistency stale");
+}
+
+void add_key_or_prefix(CLI::App& app, Options& options, const std::string& prefix_help) {
+  // An unset shell variable must not select all keys.
+  const auto check = [](const std::string& key) { return key.empty() ? "the key is empty" : ""; };
+  CLI::Option* key = app.add_option("KEY", options.key, "The key")->check(check)->type_name("");
+  app.add_option("--prefix", options.prefix, prefix_help)->excludes(key);
+}
+
+void require_selection(const CLI::App& app, const Options& options) {
+  require(app.count("KEY") + app.count("--prefix") + options.all == 1,
+          "exactly one of KEY, --prefix and --all is required");
+  require(app.count("--prefix") == 0 || !options.prefix.empty(),
+          "--prefix is empty; use --all to " + app.get_name() + " every key");
+}
+
+void add_list_prefix(CLI::App& app, Options& options) {
+  CLI::Option* prefix =
+      app.add_option("PREFIX", options.list.prefix, "Only keys with this prefix")->type_name("");
+  app.add_option("--prefix", options.list.prefix, "The same as PREFIX")->excludes(prefix);
+}
+
+void add_command_line(CLI::App& app, const std::string& help) {
+  const auto refuse = [](const std::vector<std::string>& words) {
+    require(false, "unexpected argument '" + escape(words.front()) +
+                       "': name the key or prefix first, and put -- before a command");
+  };
+  app.add_option_function<std::vector<std::string>>("COMMAND", refuse, help)->type_name("");
+}
+
 void add_request_id(CLI::App& app, Options& options) {
   CLI::Option* id = app.add_option("--request-id", options.request.id,
                                    "Execute the write only once, even if it is resent with this "

@@ -93,6 +93,16 @@ CLI::Option* add_choice(CLI::App& app, const std::string& name, Enum& target,
 
 // Options that several commands share.
 void add_consistency(CLI::App& app, Options& options);
+void add_read_options(CLI::App& app, Options& options);
+void check_read_options(const client::ReadOptions& read);
+// Adds KEY and --prefix, for Options::range().
+void add_key_or_prefix(CLI::App& app, Options& options, const std::string& prefix_help);
+// For commands that change keys: requires KEY, a --prefix that is not empty, or --all.
+void require_selection(const CLI::App& app, const Options& options);
+// Adds PREFIX and --prefix, for Options::list.
+void add_list_prefix(CLI::App& app, Options& options);
+// Declares an optional "-- COMMAND...", which prepare_arguments() reads.
+void add_command_line(CLI::App& app, const std::string& help);
 void add_request_id(CLI::App& app, Options& options);
 // Adds --as-keyspace to a command with --data-dir, and sets the command's callback.
 CLI::Option* add_restore_target(CLI::App& app, Options& options);
@@ -100,13 +110,17 @@ CLI::Option* add_restore_target(CLI::App& app, Options& options);
 void add_auth_name(CLI::App& app, const std::string& name, std::string& target,
                    const std::string& help);
 
-// One function for each commands_*.cpp file.
+// These are defined in the commands_*.cpp files.
 void add_audit_command(CLI::App& app, Options& options);
 void add_namespace_commands(CLI::App& app, Options& options);
 void add_key_commands(CLI::App& app, Options& options);
 void add_txn_command(CLI::App& app, Options& options);
 void add_import_command(CLI::App& app, Options& options);
 void add_watch_command(CLI::App& app, Options& options);
+void add_export_command(CLI::App& app, Options& options);
+void add_history_command(CLI::App& app, Options& options);
+void add_undo_command(CLI::App& app, Options& options);
+void add_elect_command(CLI::App& app, Options& options);
 void add_lease_commands(CLI::App& app, Options& options);
 void add_lock_command(CLI::App& app, Options& options);
 void add_cluster_commands(CLI::App& app, Options& options);

@@ -35,14 +35,18 @@ uint64_t body_bytes(const ImportEntry& entry) {
   return (entry.key.size() + entry.value.size()) * 4 / 3 + kFieldBytes;
 }
 
-// Writes entries in order, in batches.
+// Writes entries in order, in batches.  In a dry run, it only checks which keys exist.
 class ImportWriter {
  public:
-  ImportWriter(const Options& options, client::Client& client)
-      : client_(client), keep_existing_(options.keep_existing) {}
+  ImportWriter(const Options& options, client::Client& client, Io& io)
+      : client_(client),
+        keep_existing_(options.keep_existing),
+        dry_run_(options.dry_run),
+        preview_(options.format == Format::kTable ? &io.out : nullptr) {}
 
   // Returns false on error.
   bool add(ImportEntry& entry) {
+    if (dry_run_) std::string().swap(entry.value);  // also releases its memory
     const uint64_t bytes = body_bytes(entry);
     const bool is_full = puts_.size() == kImportKeysMax || bytes_ + bytes > kImportBytesMax;
     if (is_full && !flush()) return false;
@@ -57,10 +61,15 @@ class ImportWriter {
 
   bool flush() {
     if (puts_.empty()) return true;
-    const auto done = client_.batch(puts_);
+    const auto done = dry_run_ ? look_up() : client_.batch(puts_);
     if (!done) return fail_with(done.error());
     for (size_t i = 0; i < puts_.size(); ++i) {
-      if (!count(puts_[i].range.key, done->results[i].error)) return false;
+      const client::OperationResult& result = done->results[i];
+      if (dry_run_ && (!result.error || result.error->kind == client::ErrorKind::kNotFound)) {
+        preview(puts_[i].range.key, /*exists=*/!result.items.empty());
+      } else if (!count(puts_[i].range.key, result.error)) {
+        return false;
+      }
     }
     done_ = last_;
     bytes_ = 0;
@@ -74,7 +83,7 @@ class ImportWriter {
     const auto status = client_.status();
     if (!status) return fail_with(status.error());
     if (status->revision > used) return true;
-    const auto raised = client_.bump_revision(target);
+    const auto raised = dry_run_ ? client::CompactResult() : client_.bump_revision(target);
     if (raised) {
       raised_ = target;
       return true;
@@ -98,6 +107,21 @@ class ImportWriter {
   const std::optional<client::Error>& error() const { return error_; }
 
  private:
+  client::Result<client::BatchResult> look_up() {
+    std::vector<client::Operation> gets;
+    for (const client::Operation& put : puts_) {
+      gets.push_back(client::Operation::get(put.range.key));
+      gets.back().keys_only = true;
+    }
+    return client_.batch(gets);
+  }
+
+  void preview(const std::string& key, bool exists) {
+    ++(exists && keep_existing_ ? kept_ : written_);
+    const char* action = !exists ? "create " : keep_existing_ ? "keep   " : "replace";
+    if (preview_ != nullptr) *preview_ << action << "  " << escape(key) << '\n';
+  }
+
   bool put(const ImportEntry& entry) {
     const auto result =
         client_.put(entry.key, entry.value, {std::nullopt, keep_existing_}, {0, entry.ttl});
@@ -126,7 +150,8 @@ class ImportWriter {
   }
 
   client::Client& client_;
-  const bool keep_existing_;
+  const bool keep_existing_, dry_run_;
+  std::ostream* const preview_;  // gets the keys of a dry run; may be null
   std::vector<client::Operation> puts_;
   uint64_t bytes_ = 0;  // encoded size of puts_
   uint64_t last_ = 0;   // the number of the last entry in puts_
@@ -139,7 +164,7 @@ class Import {
   Import(const Options& options, client::Client& client, Io& io)
       : options_(options),
         io_(io),
-        writer_(options, client),
+        writer_(options, client, io),
         rules_{options.force, options.list.keys_only} {}
 
   int run() {
@@ -201,7 +226,8 @@ class Import {
 
   // bytes: 0 if unknown.
   int write(std::istream& in, uint64_t bytes) {
-    Progress progress(io_, "import");
+    Io io = options_.dry_run ? printing(io_) : io_;
+    Progress progress(io, "import");
     progress.set_total(bytes, "bytes");
     ImportReader reader(in, rules_);
     auto problem = reader.read([&](ImportEntry& entry) {
@@ -217,7 +243,10 @@ class Import {
     if (!problem && reader.entries() == 0) problem = kEmptyInput;
     const bool all = !writer_.error() && !problem && writer_.flush();
     progress.finish();
-    if (writer_.raised() != 0) {
+    if (writer_.raised() != 0 && options_.dry_run) {
+      io_.err << "The revision would be raised to " << writer_.raised()
+              << ", which discards the history\n";
+    } else if (writer_.raised() != 0) {
       io_.err << "The revision was raised to " << writer_.raised()
               << ", which discarded the history: older revisions cannot be read or watched\n";
     }
@@ -227,10 +256,9 @@ class Import {
               << '\n';
     }
     if (all) return report();
-    const client::Error error =
-        writer_.error() ? *writer_.error()
-                        : client::Error{client::ErrorKind::kCancelled, "local_failure", *problem};
+    const client::Error error = writer_.error() ? *writer_.error() : local_error(*problem);
     const int code = fail(options_, io_, error);
+    if (options_.dry_run) return code;
     if (const uint64_t done = std::max(writer_.done(), options_.skip); done != 0) {
       io_.err << "Entries done: " << done << ". To resume, run it again with --skip " << done
               << '\n';
@@ -240,10 +268,16 @@ class Import {
 
   int report() {
     if (options_.format == Format::kJson) {
-      print_json({{"written", writer_.written()}, {"kept", writer_.kept()}, {"leased", leased_}},
-                 io_.out);
+      Json document = {
+          {"written", writer_.written()}, {"kept", writer_.kept()}, {"leased", leased_}};
+      if (options_.dry_run) document["dry_run"] = true;
+      print_json(document, io_.out);
     } else {
-      io_.out << "OK " << writer_.written() << " keys written";
+      if (options_.dry_run) {
+        io_.out << "Dry run: " << count_text(writer_.written(), "key") << " would be written";
+      } else {
+        io_.out << "OK " << writer_.written() << " keys written";
+      }
       if (options_.keep_existing) io_.out << ", " << writer_.kept() << " kept";
       io_.out << '\n';
     }
@@ -272,11 +306,13 @@ void add_import_command(CLI::App& app, Options& options) {
                                   "Import keys exported from kvstore, Consul or etcd");
   command
       .add_option("FILE", options.file,
-                  "Output of list --all --format json, consul kv export, or etcdctl get --prefix "
+                  "Output of export, consul kv export, or etcdctl get --prefix "
                   "\"\" -w json; - reads standard input")
       ->required()
       ->type_name("PATH");
   command.add_flag("--keep-existing", options.keep_existing, "Do not overwrite existing keys");
+  command.add_flag("--dry-run", options.dry_run,
+                   "Only check the input, and show which keys would be written");
   command.add_flag("--allow-partial", options.force,
                    "Accept an export without its last line, or an etcd dump made with --limit");
   command.add_flag("--keys-only", options.list.keys_only,

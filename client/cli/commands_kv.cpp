@@ -12,7 +12,13 @@
 namespace kvstore::cli {
 namespace {
 
-constexpr size_t kListValueColumns = 60;
+client::Error missing_key() {
+  return {client::ErrorKind::kNotFound, "not_found", "the key does not exist", 200};
+}
+
+void print_value(const std::string& value, Io& io) {
+  io.out << (is_text(value, true) ? value : escape(value)) << '\n';
+}
 
 int get_to_file(const Options& options, client::Client& client, Io& io) {
   FileOutput file(options.output);
@@ -89,8 +95,7 @@ int delete_range(const Options& options, client::Client& client, Io& io) {
     return true;
   };
   watched.request = options.request;
-  const auto result = client.delete_range(
-      options.all ? client::KeyRange::all() : client::KeyRange::of_prefix(options.prefix), watched);
+  const auto result = client.delete_range(options.range(), watched);
   progress.finish();
   if (!result) return fail(options, io, result.error());
   if (options.format == Format::kJson) {
@@ -102,15 +107,60 @@ int delete_range(const Options& options, client::Client& client, Io& io) {
   return kExitDone;
 }
 
+// Prints the keys that `delete` would remove, and fails where it would fail.
+int preview_delete(const Options& options, client::Client& client, Io& io) {
+  const auto show = [&](const client::Item& item) {
+    if (options.format == Format::kTable) io.out << escape(item.key) << '\n';
+    return io.out.good();
+  };
+  uint64_t count = 1;
+  if (options.all || !options.prefix.empty()) {
+    const auto listed =
+        client.stream({.prefix = options.prefix, .limit = 0, .keys_only = true, .read = {}}, show);
+    if (!listed) return fail(options, io, listed.error());
+    count = listed->count;
+  } else {
+    const auto page = client.list_page(client::KeyRange::of_key(options.key));
+    if (!page) return fail(options, io, page.error());
+    if (page->items.empty()) return fail(options, io, missing_key());
+    const uint64_t revision = page->items.front().mod_revision;
+    if (options.condition.mod_revision.value_or(revision) != revision) {
+      return fail(options, io,
+                  {client::ErrorKind::kConditionFailed, "precondition_failed",
+                   "the key's mod_revision is " + std::to_string(revision), 0, revision});
+    }
+    show(page->items.front());
+  }
+  if (options.format == Format::kJson) {
+    print_json({{"deleted", count}, {"dry_run", true}}, io.out);
+  } else {
+    io.out << "Dry run: " << count_text(count, "key") << " would be deleted\n";
+  }
+  return kExitDone;
+}
+
+int print_count(const Options& options, client::Client& client, Io& io) {
+  const std::string& prefix = options.list.prefix;
+  const auto counted = client.count(
+      prefix.empty() ? client::KeyRange::all() : client::KeyRange::of_prefix(prefix), options.read);
+  if (!counted) return fail(options, io, counted.error());
+  if (options.format == Format::kJson) {
+    print_json({{"count", counted->count}, {"revision", counted->info.revision}}, io.out);
+  } else {
+    io.out << counted->count << '\n';
+  }
+  return kExitDone;
+}
+
 void add_row(const client::Item& item, Table& table) {
   table.add({{escape(item.key), Colour::kStrong},
              {std::to_string(item.mod_revision)},
              {std::to_string(item.version)},
-             {item.value_omitted ? "(" + std::to_string(item.value_bytes) + " bytes)"
-                                 : shorten(item.value, kListValueColumns)}});
+             {value_summary(item)}});
 }
 
 // Streams one line per key: a JSON document, the key alone, or the key with its metadata and value.
+// For `get`, the value follows on a line of its own, as with etcdctl.
 int list_all(const Options& options, client::Client& client, Io& io) {
   Io quiet = printing(io);
   Progress progress(quiet, "list");
@@ -124,6 +174,9 @@ int list_all(const Options& options, client::Client& client, Io& io) {
       io.out << item_document(item, /*with_value=*/false).dump() << '\n';
     } else if (options.list.keys_only) {
       io.out << escape(item.key) << '\n';
+    } else if (options.command == "get") {
+      io.out << paint({escape(item.key), Colour::kStrong}, io.colours) << '\n';
+      print_value(item.value, io);
     } else {
       io.out << escape(item.key) << '\t' << item.mod_revision << '\t' << item.version << '\t'
              << escape(item.value) << '\n';
@@ -136,10 +189,15 @@ int list_all(const Options& options, client::Client& client, Io& io) {
 }
 
 int run_put(const Options& options, client::Client& client, Io& io) {
+  const client::Error no_value{client::ErrorKind::kInvalidArgument, "invalid_argument",
+                               "VALUE or --file is required, or a value on standard input"};
+  if (!options.has_value && io.in_is_terminal) return fail(options, io, no_value);
   std::string error;
   const auto input = options.file.empty() ? ValueInput::of(options.value)
                                           : ValueInput::open(options.file, io.in, error);
   if (!input) return fail_locally(options, io, error);
+  // An unset shell variable must not erase the value.
+  if (!options.has_value && input->source().bytes == 0) return fail(options, io, no_value);
   // Consul's client would read the file.
   if (std::error_code ignored; options.value.starts_with('@') &&
                                std::filesystem::is_regular_file(options.value.substr(1), ignored)) {
@@ -169,13 +227,13 @@ int run_get(const Options& options, client::Client& client, Io& io) {
   if (options.format == Format::kJson) {
     print_json(item_document(result->item, true), io.out);
   } else {
-    const std::string& value = result->item.value;
-    io.out << (is_text(value, true) ? value : escape(value)) << '\n';
+    print_value(result->item.value, io);
   }
   return kExitDone;
 }
 
 int run_list(const Options& options, client::Client& client, Io& io) {
+  if (options.count_only) return print_count(options, client, io);
   if (options.all) return list_all(options, client, io);
   const bool json = options.format == Format::kJson;
   const bool keys_only = options.list.keys_only;
@@ -213,13 +271,11 @@ int run_list(const Options& options, client::Client& client, Io& io) {
 }
 
 int run_delete(const Options& options, client::Client& client, Io& io) {
+  if (options.dry_run) return preview_delete(options, client, io);
   if (options.all || !options.prefix.empty()) return delete_range(options, client, io);
   const auto result = client.del(options.key, options.condition, options.request);
   if (!result) return fail(options, io, result.error());
-  if (result->deleted == 0) {
-    return fail(options, io,
-                {client::ErrorKind::kNotFound, "not_found", "the key does not exist", 200});
-  }
+  if (result->deleted == 0) return fail(options, io, missing_key());
   if (options.format == Format::kJson) {
     Json document = Json::object();
     add_key(document, options.key);
@@ -231,23 +287,6 @@ int run_delete(const Options& options, client::Client& client, Io& io) {
     io.out << "OK revision " << result->info.revision << '\n';
   }
   return kExitDone;
-}
-
-void add_read_options(CLI::App& app, Options& options) {
-  add_consistency(app, options);
-  add_duration(app, "--max-staleness", options.read.max_staleness, 1ms, 1h,
-               "With --consistency stale: fail if the data may be older than this, 1ms to 1h "
-               "(default: no limit)");
-  add_number(app, "--min-revision", options.read.min_revision,
-             "Wait until the node has applied this revision; 0: any")
-      ->capture_default_str();
-  add_number(app, "--revision", options.read.revision, "Read at this revision; 0: the latest")
-      ->capture_default_str();
-}
-
-void check_read_options(const client::ReadOptions& read) {
-  require(!read.max_staleness || read.consistency == client::Consistency::kStale,
-          "--max-staleness needs --consistency stale");
 }
 
 void add_if_revision(CLI::App& app, Options& options) {
@@ -272,7 +311,8 @@ void add_lifetime(CLI::App& app, Options& options) {
 void add_put_command(CLI::App& app, Options& options) {
   CLI::App& put = add_command(app, options, "put", run_put, "Store a value under a key");
   add_key_argument(put, options);
-  CLI::Option* value = put.add_option("VALUE", options.value, "The value; - reads standard input");
+  CLI::Option* value =
+      put.add_option("VALUE", options.value, "The value (default, or -: standard input)");
   value->type_name("");
   put.add_option("--file", options.file, "Read the value from this file; - reads standard input")
       ->excludes(value)
@@ -281,19 +321,30 @@ void add_put_command(CLI::App& app, Options& options) {
   put.add_flag("--if-absent", options.condition.absent, "Only if the key does not exist");
   add_lifetime(put, options);
   add_request_id(put, options);
-  put.callback([&options, value] {
-    require(value->count() != 0 || !options.file.empty(), "VALUE or --file is required");
-    if (options.value == "-") options.file = "-";
+  put.callback([&options, &put, value] {
+    options.has_value = value->count() != 0 || !options.file.empty();
+    require(options.has_value || put.count("--file") == 0, "--file is empty");
+    if (options.value == "-" || !options.has_value) options.file = "-";
   });
 }
 
 void add_get_command(CLI::App& app, Options& options) {
   CLI::App& get = add_command(app, options, "get", run_get, "Print the value of a key");
-  add_key_argument(get, options);
+  get.add_option("KEY", options.key, "The key")->type_name("");
   get.add_flag("--raw", options.raw, "Print the raw bytes, without a newline");
   get.add_option("--output", options.output, "Write the bytes to this file")->type_name("FILE");
+  CLI::Option* prefix = get.add_option("--prefix", options.list.prefix,
+                                       "Print all keys with this prefix, and their values")
+                            ->excludes("KEY", "--raw", "--output");
+  get.add_flag("--keys-only", options.list.keys_only, "Omit the values")->needs(prefix);
+  get.add_flag("--count", options.count_only, "Print only the number of keys")->needs(prefix);
   add_read_options(get, options);
-  get.callback([&options] {
+  get.callback([&options, &get, prefix] {
+    options.all = prefix->count() != 0;
+    require(options.all || get.count("KEY") != 0, "KEY is required");
+    if (options.all) options.handler = run_list;
+    options.list.read = options.read;
+    options.list.limit = 0;
     check_read_options(options.read);
     require(!options.raw || (options.format != Format::kJson && options.output.empty()),
             "--raw cannot be combined with --format json or --output");
@@ -302,7 +353,7 @@ void add_get_command(CLI::App& app, Options& options) {
 
 void add_list_command(CLI::App& app, Options& options) {
   CLI::App& list = add_command(app, options, "list", run_list, "List keys in byte order");
-  list.add_option("--prefix", options.list.prefix, "List only keys with this prefix");
+  add_list_prefix(list, options);
   CLI::Option* limit =
       add_number(list, "--limit", options.list.limit, "Maximum number of keys; 0: no limit")
           ->capture_default_str();
@@ -311,6 +362,7 @@ void add_list_command(CLI::App& app, Options& options) {
       ->excludes(limit);
   list.add_flag("--reverse", options.list.reverse, "List in descending order");
   list.add_flag("--keys-only", options.list.keys_only, "Omit the values");
+  list.add_flag("--count", options.count_only, "Print only the number of keys")->excludes(limit);
   add_read_options(list, options);
   list.callback([&options] {
     check_read_options(options.read);
@@ -321,18 +373,16 @@ void add_list_command(CLI::App& app, Options& options) {
 
 void add_delete_command(CLI::App& app, Options& options) {
   CLI::App& del = add_command(app, options, "delete", run_delete, "Delete one or more keys");
+  del.alias("del");
   CLI::Option* key = del.add_option("KEY", options.key, "The key");
   key->type_name("");
-  CLI::Option* prefix =
-      del.add_option("--prefix", options.prefix, "Delete all keys with this prefix, in chunks");
+  del.add_option("--prefix", options.prefix, "Delete all keys with this prefix, in chunks");
   del.add_flag("--all", options.all, "Delete all keys, in chunks");
+  del.add_flag("--dry-run", options.dry_run, "Only show which keys would be deleted");
   add_if_revision(del, options);
   add_request_id(del, options);
-  del.callback([&options, key, prefix] {
-    require(key->count() + prefix->count() + options.all == 1,
-            "exactly one of KEY, --prefix and --all is required");
-    require(prefix->count() == 0 || !options.prefix.empty(),
-            "--prefix is empty; use --all to delete every key");
+  del.callback([&options, &del, key] {
+    require_selection(del, options);
     require(key->count() != 0 || !options.condition.mod_revision, "--if-revision needs a KEY");
   });
 }

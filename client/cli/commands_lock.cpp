@@ -1,7 +1,8 @@
-// The lock command, which runs another command while holding a lock.
+// lock and elect, which hold a lock while another command runs, or until they are interrupted.
 #include <cstring>
 
 #include <kvstore/client/async.hpp>
+#include <kvstore/sdk/text/base64.hpp>
 
 #include <unistd.h>
 
@@ -10,6 +11,7 @@
 #include "display.hpp"
 #include "event_loop.hpp"
 #include "exit_code.hpp"
+#include "json_out.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -20,10 +22,9 @@ using Time = Clock::time_point;
 // Exit codes of `lock` itself, following timeout(1) and env(1).
 constexpr int kExitNotAcquired = 124;
 constexpr int kExitLockFailed = 125;
-constexpr int kExitCannotRun = 126;
-constexpr int kExitNoCommand = 127;
 constexpr int kExitSignal = 128;  // plus the signal number
 
+constexpr std::chrono::milliseconds kLockTtlDefault = 15s;
 constexpr std::chrono::milliseconds kRetryPause{300};
 
 bool is_temporary_failure(const client::Error& error) {
@@ -36,6 +37,19 @@ std::string describe_self() {
   char host[256] = "";
   ::gethostname(host, sizeof host - 1);
   return std::string(host) + " pid " + std::to_string(::getpid());
+}
+
+void print_leader(const Options& options, const client::LockContender& leader, Io& io) {
+  if (options.format == Format::kJson) {
+    Json line = Json::object();
+    add_key(line, leader.key);
+    line["value"] = sdk::base64_encode(leader.value);
+    line["create_revision"] = leader.fencing_token;
+    print_json_line(line, io.out);
+  } else {
+    io.out << escape(leader.key) << '\n' << escape(leader.value) << '\n';
+  }
+  io.out.flush();
 }
 
 class Lock {
@@ -80,20 +94,21 @@ class Lock {
         if (!wait_until_ && options_.wait.count() != 0) wait_until_ = Clock::now() + options_.wait;
       });
     };
-    client_.submit_then(
-        [name = options_.key, lease = lease_, on_wait](client::Client& c) {
-          return c.lock(name, lease, describe_self(), on_wait);
-        },
-        [this](client::Result<client::LockContender> held) {
-          loop_.post([this, held] { on_acquired(held); });
-        },
-        waiting_);
+    const std::string value = options_.has_value ? options_.value : describe_self();
+    client_.submit_then([name = options_.key, lease = lease_, value, on_wait](
+                            client::Client& c) { return c.lock(name, lease, value, on_wait); },
+                        [this](client::Result<client::LockContender> held) {
+                          loop_.post([this, held] { on_acquired(held); });
+                        },
+                        waiting_);
   }
 
   void on_acquired(const client::Result<client::LockContender>& held) {
     if (exit_code_) return;
     if (!held) return fail_with(held.error());
     wait_until_.reset();
+    is_leading_ = options_.command_line.empty();
+    if (is_leading_) return print_leader(options_, *held, io_);
     io_.out.flush();
     const int error = child_.start(options_.command_line,
                                    {"KVSTORE_LOCK_KEY=" + held->key,
@@ -101,7 +116,7 @@ class Lock {
                                    loop_.inherited_mask());
     if (error == 0) return;
     fail_locally(options_, io_, options_.command_line.front() + ": " + std::strerror(error));
-    exit_code_ = error == ENOENT ? kExitNoCommand : kExitCannotRun;
+    exit_code_ = start_failure_code(error);
   }
 
   void renew(Time now) {
@@ -147,7 +162,7 @@ class Lock {
     } else if (child_.is_running()) {
       child_.forward(signal);
     } else if (signal.si_signo != SIGUSR1 && signal.si_signo != SIGUSR2) {
-      exit_code_ = kExitSignal + signal.si_signo;
+      exit_code_ = is_leading_ ? kExitDone : kExitSignal + signal.si_signo;
     }
   }
 
@@ -208,6 +223,7 @@ class Lock {
   std::string problem_ = "no server responded";  // from the last failed renewal
   std::optional<Time> wait_until_;               // deadline for acquiring the lock
   std::optional<Time> kill_at_;                  // set once the lock is lost
+  bool is_leading_ = false;                      // the lock is held without a command
   ChildProcess child_;
   std::optional<int> exit_code_;  // set at the end
 };
@@ -223,15 +239,26 @@ int run_lock(const Options& options, client::Client&, Io& io) {
   return Lock(options, io, loop, *client).run();
 }
 
-}  // namespace
+// Prints the leader.  With --listen, also prints each later one.
+int show_leader(const Options& options, client::Client& client, Io& io) {
+  std::optional<client::LockContender> shown;
+  while (true) {
+    const auto state = client.lock_holder(options.key);
+    if (!state) return fail(options, io, state.error());
+    if (state->holder && state->holder != shown) print_leader(options, *state->holder, io);
+    shown = state->holder;
+    if (!options.listens || !io.out) break;
+    client::WatchOptions queue;
+    queue.prefix = options.key + "/";
+    queue.from_revision = state->info.revision + 1;
+    const auto end = client.watch(queue, [](const client::Change&) { return false; });
+    if (!end && end.error().code != "compacted") return fail(options, io, end.error());
+  }
+  if (shown) return kExitDone;
+  return fail(options, io, {client::ErrorKind::kNotFound, "not_found", "there is no candidate"});
+}
 
-void add_lock_command(CLI::App& app, Options& options) {
-  CLI::App& lock = add_command(app, options, "lock", run_lock,
-                               "Run a command while holding a lock, one holder at a time");
-  lock.add_option("KEY", options.key, "The lock's name")->required()->type_name("");
-  lock.add_option("COMMAND", options.command_line, "The command and its arguments, after --")
-      ->required()
-      ->type_name("");
+void add_lock_options(CLI::App& lock, Options& options) {
   add_duration(lock, "--ttl", options.lifetime.ttl, kTtlMin, kTtlMax,
                "How long the lock outlives a disconnected holder, 100ms to 8760h (default: 15s)");
   add_duration(lock, "--wait", options.wait, 1ms, kTtlMax,
@@ -242,9 +269,53 @@ void add_lock_command(CLI::App& app, Options& options) {
       "then SIGKILL after a third of --ttl.\n"
       "Exit code: the command's own, or 128 + N after signal N; 124 --wait expired, 125 the lock\n"
       "failed or was lost, 126 the command cannot be run, 127 the command was not found.");
+}
+
+}  // namespace
+
+void add_lock_command(CLI::App& app, Options& options) {
+  CLI::App& lock = add_command(app, options, "lock", run_lock,
+                               "Run a command while holding a lock, one holder at a time");
+  lock.add_option("KEY", options.key, "The lock's name")->required()->type_name("");
+  // prepare_arguments() has taken the words after --.
+  const auto set_command = [&line = options.command_line](const std::vector<std::string>& words) {
+    require(line.empty(), "put -- before the whole command");
+    line = words;
+  };
+  lock.add_option_function<std::vector<std::string>>("COMMAND", set_command,
+                                                     "The command and its arguments, after --")
+      ->type_name("");
+  add_lock_options(lock, options);
   lock.callback([&options] {
-    if (options.lifetime.ttl == 0ms) options.lifetime.ttl = 15s;
+    require(!options.command_line.empty(), "COMMAND is required");
+    if (options.lifetime.ttl == 0ms) options.lifetime.ttl = kLockTtlDefault;
     options.format = Format::kTable;  // standard output belongs to the command
+  });
+}
+
+void add_elect_command(CLI::App& app, Options& options) {
+  CLI::App& elect = add_command(app, options, "elect", show_leader,
+                                "Become the leader of an election, or show its leader");
+  elect
+      .add_option("NAME", options.key,
+                  "The election's name; the leader holds the lock of this name")
+      ->required()
+      ->type_name("");
+  elect.add_option("VALUE", options.value, "Be a candidate with this value, such as an address")
+      ->type_name("");
+  add_command_line(elect, "After --: run this as the leader (default: lead until interrupted)");
+  elect.add_flag("-l,--listen", options.listens, "Print each new leader, until interrupted");
+  add_lock_options(elect, options);
+  elect.callback([&options, &elect] {
+    options.has_value = elect.count("VALUE") != 0;
+    if (!options.has_value && options.command_line.empty()) {
+      return require(elect.count("--ttl") + elect.count("--wait") == 0,
+                     "--ttl and --wait need a VALUE or a COMMAND");
+    }
+    require(!options.listens, "--listen cannot be combined with a VALUE or a COMMAND");
+    options.handler = run_lock;
+    if (options.lifetime.ttl == 0ms) options.lifetime.ttl = kLockTtlDefault;
+    if (!options.command_line.empty()) options.format = Format::kTable;
   });
 }
 

@@ -48,13 +48,6 @@ client::Result<mirror::Side> open_side(const Options& options, const MirrorSideO
   return resolved ? mirror::Side::open(std::move(*resolved)) : resolved.error();
 }
 
-std::string seconds_text(uint64_t ms) {
-  const uint64_t seconds = ms / 1000;
-  if (seconds >= 3600) return fmt::format("{}h {}m", seconds / 3600, seconds / 60 % 60);
-  return seconds >= 60 ? fmt::format("{}m {}s", seconds / 60, seconds % 60)
-                       : fmt::format("{}.{}s", seconds, ms / 100 % 10);
-}
-
 uint64_t lag_revisions(const kv::MirrorStatus& status) {
   return status.report.source_revision -
          std::min(status.report.source_revision, status.position.revision);
@@ -210,12 +203,7 @@ bool confirm_promotion(const Options& options, const kv::MirrorStatus& status, I
   } else {
     io.err << "Any writes that its successor has accepted will be missing.\n";
   }
-  if (options.mirror.is_confirmed) return true;
-  io.err << "Promote it? [y/N] " << std::flush;
-  std::string answer;
-  std::getline(io.in, answer);
-  const std::string_view word = sdk::trim(answer);
-  return word == "y" || word == "Y" || word == "yes";
+  return options.mirror.is_confirmed || confirm("Promote it?", io);
 }
 
 int run_mirror_promote(const Options& options, client::Client&, Io& io) {

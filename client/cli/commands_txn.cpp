@@ -57,8 +57,7 @@ void print_table(const client::TxnResult& txn, Io& io) {
                  {""},
                  {op == "get" || op == "range" ? "" : "before"},
                  {escape(item.key)},
-                 {item.value_omitted ? "(" + std::to_string(item.value_bytes) + " bytes)"
-                                     : shorten(item.value, kValueColumns)}});
+                 {value_summary(item)}});
     }
   }
   table.print(io.out, io.colours);

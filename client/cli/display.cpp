@@ -87,6 +87,13 @@ std::string count_text(uint64_t count, const std::string& noun) {
   return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
 }
 
+std::string seconds_text(uint64_t ms) {
+  const uint64_t seconds = ms / 1000;
+  if (seconds >= 3600) return fmt::format("{}h {}m", seconds / 3600, seconds / 60 % 60);
+  return seconds >= 60 ? fmt::format("{}m {}s", seconds / 60, seconds % 60)
+                       : fmt::format("{}.{}s", seconds, ms / 100 % 10);
+}
+
 std::string utc_text(std::time_t time) {
   return format_utc(time).value_or("?");
 }
@@ -102,6 +109,11 @@ std::string shorten(std::string_view bytes, size_t columns) {
     bytes.remove_prefix(taken);
   }
   return out;
+}
+
+std::string value_summary(const client::Item& item) {
+  if (item.value_omitted) return "(" + std::to_string(item.value_bytes) + " bytes)";
+  return shorten(item.value, kValueColumns);
 }
 
 std::string paint(const Cell& cell, bool colours) {

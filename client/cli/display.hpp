@@ -8,6 +8,8 @@
 #include <string_view>
 #include <vector>
 
+#include <kvstore/client/types.hpp>
+
 namespace kvstore::cli {
 
 // Returns true for UTF-8 without control characters.  `lines` allows tabs, line breaks and
@@ -24,6 +26,9 @@ std::string escape_json(std::string_view json);
 // Returns "1 key" or "2 keys" for the noun "key".
 std::string count_text(uint64_t count, const std::string& noun);
 
+// Formats a duration such as "2.5s", "59m 8s" or "3h 20m".
+std::string seconds_text(uint64_t ms);
+
 // Formats a time such as "2026-03-01T12:00:00Z".
 std::string utc_text(std::time_t time);
 
@@ -32,6 +37,9 @@ inline constexpr size_t kValueColumns = 60;
 
 // Like escape(), but truncates after `columns` characters and adds "...".  Never splits an escape.
 std::string shorten(std::string_view bytes, size_t columns);
+
+// Returns the shortened value, or its size if the value is omitted.
+std::string value_summary(const client::Item& item);
 
 enum class Colour { kNone, kGood, kBad, kStrong };
 

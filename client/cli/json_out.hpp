@@ -20,6 +20,11 @@ inline void print_json(const Json& document, std::ostream& out) {
   out << escape_json(document.dump(2, ' ', false, Json::error_handler_t::replace)) << '\n';
 }
 
+// Prints one document on one line, so that programs can parse the output incrementally.
+inline void print_json_line(const Json& document, std::ostream& out) {
+  out << escape_json(document.dump(-1, ' ', false, Json::error_handler_t::replace)) << '\n';
+}
+
 // Sets "key", or "key_base64" if the key is not valid UTF-8.
 void add_key(Json& object, std::string_view key);
 

@@ -28,6 +28,7 @@ int main(int argc, char** argv) {
                       std::cerr,
                       wants_colours(),
                       is_terminal(STDERR_FILENO),
-                      ::isatty(STDOUT_FILENO) != 0};
+                      ::isatty(STDOUT_FILENO) != 0,
+                      ::isatty(STDIN_FILENO) != 0};
   return kvstore::cli::run(argc, argv, io);
 }

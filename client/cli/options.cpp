@@ -5,6 +5,7 @@
 #include <kvstore/sdk/text/duration.hpp>
 #include <kvstore/sdk/text/host_port.hpp>
 
+#include "arguments.hpp"
 #include "base/commit.hpp"
 #include "command.hpp"
 #include "display.hpp"
@@ -164,6 +165,11 @@ client::ClientOptions Options::client_options() const {
           .wait_for_server = wait_for_server};
 }
 
+client::KeyRange Options::range() const {
+  if (!key.empty()) return client::KeyRange::of_key(key);
+  return prefix.empty() ? client::KeyRange::all() : client::KeyRange::of_prefix(prefix);
+}
+
 std::string Options::title() const {
   std::string subject = !key.empty() ? key : !prefix.empty() ? prefix : node_id;
   if (subject.empty()) subject = keyspaces.keyspace.name;
@@ -191,9 +197,13 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   add_key_commands(app, options);
   add_txn_command(app, options);
   add_import_command(app, options);
+  add_export_command(app, options);
   add_watch_command(app, options);
+  add_history_command(app, options);
+  add_undo_command(app, options);
   add_lease_commands(app, options);
   add_lock_command(app, options);
+  add_elect_command(app, options);
   add_cluster_commands(app, options);
   add_keyspace_commands(app, options);
   add_level_commands(app, options);
@@ -212,7 +222,10 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   std::vector<std::string> warnings;
   add_input_rules(app, &warnings);
   try {
-    app.parse(argc, argv);
+    std::vector<std::string> arguments(argv + 1, argv + argc);
+    options.command_line = prepare_arguments(app, &arguments);
+    std::ranges::reverse(arguments);  // as CLI11 expects
+    app.parse(arguments);
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return app.exit(error, out, err);  // --help or --version
     const std::string command = command_of(app);

@@ -71,7 +71,7 @@ struct BackupOptions {
   std::chrono::milliseconds changes = std::chrono::seconds(10);
 };
 
-// Options of backup restore, export, deletions and verify.
+// Options of backup restore, export, deletions and verify, and the moment of undo.
 struct RestoreOptions {
   std::optional<uint64_t> revision, until_ms;  // neither: the newest state
   bool if_new = false;
@@ -135,7 +135,7 @@ struct Options {
   client::Lifetime lifetime;              // put; also the TTL for lease grant and lock
   uint64_t lease_id = 0;                  // lease commands; for grant, 0 lets the server choose
   bool once = false;                      // lease keepalive: renew only once
-  std::vector<std::string> command_line;  // lock: the command and its arguments
+  std::vector<std::string> command_line;  // lock, elect, watch: the command and its arguments
   std::chrono::milliseconds wait{0};      // lock: time to wait for the lock; 0: no limit
   bool keep_existing = false;             // import: do not overwrite existing keys
   uint64_t skip = 0;                      // import: number of leading entries to skip
@@ -163,8 +163,16 @@ struct Options {
   bool preload = false;
   double max_error_percent = 1;
   AuditFilter audit;
+  client::HistoryOptions history;
+  bool dry_run = false;       // delete, import, undo
+  bool is_confirmed = false;  // undo
+  bool count_only = false;    // get, list
+  bool has_value = false;     // put, elect: the command line gives the value or its file
+  bool listens = false;       // elect
 
   client::ClientOptions client_options() const;
+  // The keys that `key` or `prefix` select.  Without either, all keys.
+  client::KeyRange range() const;
   // "put mykey", for messages.
   std::string title() const;
 };

@@ -1,5 +1,6 @@
 #include "run.hpp"
 
+#include <kvstore/sdk/text/ascii.hpp>
 #include <kvstore/sdk/text/json.hpp>
 
 #include <poll.h>
@@ -56,6 +57,9 @@ int fail(const Options& options, Io& io, const client::Error& error) {
   }
   io.err << "kvstore-client: " << escape(options.title()) << ": " << escape(error.message) << '\n'
          << advice_for(options, error);
+  if (error.kind == client::ErrorKind::kNotFound &&
+      (options.command == "get" || options.command == "delete"))
+    suggest_prefix(options, io);
   if (error.kind == client::ErrorKind::kUnauthenticated && !options.keyspace.empty() &&
       options.keyspace != "default")
     io.err << "The keyspace '" << options.keyspace
@@ -68,7 +72,25 @@ int fail(const Options& options, Io& io, const client::Error& error) {
 }
 
 int fail_locally(const Options& options, Io& io, const std::string& message) {
-  return fail(options, io, {client::ErrorKind::kCancelled, "local_failure", message});
+  return fail(options, io, local_error(message));
+}
+
+client::Error local_error(std::string message) {
+  return {client::ErrorKind::kCancelled, "local_failure", std::move(message)};
+}
+
+void suggest_prefix(const Options& options, Io& io) {
+  if (io.progress && options.key.ends_with('/'))
+    io.err << "For the keys below " << escape(options.key) << ", add --prefix.\n";
+}
+
+bool confirm(const std::string& question, Io& io) {
+  io.out.flush();
+  io.err << question << " [y/N] " << std::flush;
+  std::string answer;
+  std::getline(io.in, answer);
+  const std::string_view word = sdk::trim(answer);
+  return word == "y" || word == "Y" || word == "yes";
 }
 
 int print_json_text(const Options& options, Io& io, const std::string& text) {

@@ -16,6 +16,7 @@ struct Io {
   bool colours = false;   // `out` is a terminal with colours enabled
   bool progress = false;  // `err` is a terminal, so progress may be shown
   bool out_is_terminal = false;
+  bool in_is_terminal = false;
 };
 
 // Runs the program and returns its exit code.
@@ -25,6 +26,11 @@ int run(int argc, const char* const* argv, Io& io);
 int fail(const Options& options, Io& io, const client::Error& error);
 // Like fail(), for local errors such as an unreadable file.
 int fail_locally(const Options& options, Io& io, const std::string& message);
+client::Error local_error(std::string message);
+// Call this if nothing was found.  Mentions --prefix on a terminal if KEY looks like a folder.
+void suggest_prefix(const Options& options, Io& io);
+// Asks on `err`, and returns true if the next line of `in` says yes.
+bool confirm(const std::string& question, Io& io);
 // Prints one JSON document.  Reports invalid JSON as a malformed response.
 int print_json_text(const Options& options, Io& io, const std::string& text);
 
