@@ -276,15 +276,19 @@ class Import {
       if (options_.dry_run) {
         io_.out << "Dry run: " << count_text(writer_.written(), "key") << " would be written";
       } else {
-        io_.out << "OK " << writer_.written() << " keys written";
+        io_.out << "OK " << count_text(writer_.written(), "key", io_.out_is_terminal) << " written";
       }
       if (options_.keep_existing) io_.out << ", " << writer_.kept() << " kept";
       io_.out << '\n';
     }
-    if (leased_ != 0) {
+    if (leased_ == 1 && io_.progress) {
+      io_.err << "1 key was skipped: it belongs to a lease in the source cluster\n";
+    } else if (leased_ != 0) {
       io_.err << leased_ << " keys were skipped: they belong to leases in the source cluster\n";
     }
-    if (flagged_ != 0) io_.err << flagged_ << " keys had flags, which were not imported\n";
+    if (flagged_ != 0)
+      io_.err << count_text(flagged_, "key", io_.progress)
+              << " had flags, which were not imported\n";
     return kExitDone;
   }
 

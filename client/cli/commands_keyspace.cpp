@@ -169,9 +169,11 @@ int run_keyspace_get(const Options& options, client::Client& client, Io& io) {
   io.out << "\ncluster id  " << escape(found->cluster_id) << "\nhistory     "
          << escape(settings.history_keep.value_or("configured"));
   if (settings.history_keep_time) {
-    io.out << fmt::format(
-        ": {} revisions or {} s, at most {}", settings.history_keep_revisions.value_or(0),
-        *settings.history_keep_time / 1s, format_bytes(settings.history_bytes_max.value_or(0)));
+    const auto ms = static_cast<uint64_t>(*settings.history_keep_time / 1ms);
+    io.out << fmt::format(": {} revisions or {}, at most {}",
+                          settings.history_keep_revisions.value_or(0),
+                          io.out_is_terminal ? seconds_text(ms) : fmt::format("{} s", ms / 1000),
+                          format_bytes(settings.history_bytes_max.value_or(0)));
   }
   io.out << '\n';
   return kExitDone;

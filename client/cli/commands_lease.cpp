@@ -13,7 +13,9 @@ namespace {
 
 constexpr std::chrono::milliseconds kRenewPause{500};
 
-std::string milliseconds(std::chrono::milliseconds time) {
+// Scripts parse the milliseconds.
+std::string lease_time(std::chrono::milliseconds time, const Io& io) {
+  if (io.out_is_terminal && time >= 1s) return seconds_text(static_cast<uint64_t>(time.count()));
   return std::to_string(time.count()) + "ms";
 }
 
@@ -28,7 +30,7 @@ int print_lease(const Options& options, const client::Result<client::Lease>& lea
   if (options.format == Format::kJson) {
     print_json({{"id", lease->id}, {"ttl_ms", lease->ttl.count()}}, io.out);
   } else {
-    io.out << "OK lease " << lease->id << " ttl " << milliseconds(lease->ttl) << '\n';
+    io.out << "OK lease " << lease->id << " ttl " << lease_time(lease->ttl, io) << '\n';
   }
   return kExitDone;
 }
@@ -74,8 +76,8 @@ int run_lease_get(const Options& options, client::Client& client, Io& io) {
     print_json(document, io.out);
     return kExitDone;
   }
-  io.out << "lease " << lease->id << " ttl " << milliseconds(lease->ttl) << " remaining "
-         << milliseconds(lease->remaining) << '\n';
+  io.out << "lease " << lease->id << " ttl " << lease_time(lease->ttl, io) << " remaining "
+         << lease_time(lease->remaining, io) << '\n';
   for (const std::string& key : lease->keys) io.out << "  " << escape(key) << '\n';
   if (lease->more_keys) io.err << "there are more keys\n";
   return kExitDone;
@@ -93,8 +95,8 @@ int run_lease_list(const Options& options, client::Client& client, Io& io) {
   Table table({"LEASE", "TTL", "REMAINING"});
   for (const client::Lease& lease : list->leases) {
     table.add({{std::to_string(lease.id), Colour::kStrong},
-               {milliseconds(lease.ttl)},
-               {milliseconds(lease.remaining)}});
+               {lease_time(lease.ttl, io)},
+               {lease_time(lease.remaining, io)}});
   }
   if (list->leases.empty())
     io.err << "no leases\n";

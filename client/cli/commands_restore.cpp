@@ -99,8 +99,9 @@ Status restore_moment(const Options& options, const Backups& backups, Io& io) {
   }
   io.out << "OK " << moment_text(reader) << (*keys ? ", " + count_text(**keys, "key") : "")
          << ", in " << escape(options.data_dir) << '\n'
-         << fmt::format("It consists of the base of {} (revision {}) and {} changes.\n",
-                        backup::time_text(base.time_ms), base.revision, reader.changes())
+         << fmt::format("It consists of the base of {} (revision {}) and {}.\n",
+                        backup::time_text(base.time_ms), base.revision,
+                        count_text(reader.changes(), "change", io.out_is_terminal))
          << next_step(options, *revision,
                       "To create it, start kvstore-server on this directory with --initial-members "
                       "or --bootstrap.");

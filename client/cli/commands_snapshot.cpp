@@ -58,9 +58,9 @@ Json document_of(const SnapshotFileReader& reader) {
           {"members", std::move(members)}};
 }
 
-std::string summary_of(const SnapshotFileReader& reader) {
+std::string summary_of(const SnapshotFileReader& reader, const Io& io) {
   return "revision " + std::to_string(reader.header()->revision) + ", " +
-         std::to_string(reader.keys()) + " keys, " + format_bytes(reader.bytes());
+         count_text(reader.keys(), "key", io.out_is_terminal) + ", " + format_bytes(reader.bytes());
 }
 
 // Decrypts a whole file and feeds it to `reader`.  Also passes the stored bytes to `sink`, if set.
@@ -193,7 +193,7 @@ int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
     document["server"] = saved->server;
     print_json(document, io.out);
   } else {
-    io.out << "OK " << summary_of(download.reader()) << '\n';
+    io.out << "OK " << summary_of(download.reader(), io) << '\n';
   }
   return kExitDone;
 }
@@ -270,7 +270,7 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
     document["new_revision"] = *revision;
     print_json(document, io.out);
   } else {
-    io.out << "OK " << summary_of(reader) << " in " << escape(path) << '\n'
+    io.out << "OK " << summary_of(reader, io) << " in " << escape(path) << '\n'
            << next_step(
                   options, *revision,
                   "Start kvstore-server with --bootstrap on this data directory to create the "

@@ -87,6 +87,10 @@ std::string count_text(uint64_t count, const std::string& noun) {
   return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
 }
 
+std::string count_text(uint64_t count, const std::string& noun, bool is_terminal) {
+  return count_text(count, noun) + (count == 1 && !is_terminal ? "s" : "");
+}
+
 std::string seconds_text(uint64_t ms) {
   const uint64_t seconds = ms / 1000;
   if (seconds >= 3600) return fmt::format("{}h {}m", seconds / 3600, seconds / 60 % 60);

@@ -25,6 +25,8 @@ std::string escape_json(std::string_view json);
 
 // Returns "1 key" or "2 keys" for the noun "key".
 std::string count_text(uint64_t count, const std::string& noun);
+// The same on a terminal.  Elsewhere the noun is always plural, for lines that scripts match.
+std::string count_text(uint64_t count, const std::string& noun, bool is_terminal);
 
 // Formats a duration such as "2.5s", "59m 8s" or "3h 20m".
 std::string seconds_text(uint64_t ms);

@@ -100,8 +100,10 @@ int restore_etcd_file(const Options& options, const std::string& source, const s
     print_json(document, io.out);
     return kExitDone;
   }
-  io.out << fmt::format("OK revision {}, {} keys, {} leases, {} users from etcd in {}\n",
-                        summary.revision, summary.keys, summary.leases, summary.users, escape(path))
+  io.out << fmt::format("OK revision {}, {}, {}, {} from etcd in {}\n", summary.revision,
+                        count_text(summary.keys, "key", io.out_is_terminal),
+                        count_text(summary.leases, "lease", io.out_is_terminal),
+                        count_text(summary.users, "user", io.out_is_terminal), escape(path))
          << next_step(options, *revision,
                       "Start kvstore-server with --bootstrap on this data directory to create the "
                       "new cluster.");
