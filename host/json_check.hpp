@@ -34,7 +34,4 @@ Result<Json> parse_json(std::string_view text, std::string_view subject = "the f
 // Returns true for the type that config/schema.json gives to durations and sizes.
 bool is_quantity(const Json& schema);
 
-// Returns the known word closest to a mistyped `word`, or "" if none is close.
-std::string nearest(const std::string& word, const std::vector<std::string>& known);
-
 }  // namespace kvstore::host

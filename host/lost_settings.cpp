@@ -7,6 +7,7 @@
 #include <kvstore/sdk/text/ascii.hpp>
 
 #include "host/config.hpp"
+#include "host/spelling.hpp"
 
 namespace kvstore::host {
 namespace {

@@ -260,9 +260,8 @@ CLI::Option* add_side(CLI::App& command, const std::string& name, MirrorSideOpti
 }
 
 CLI::App& add_mirror_command(CLI::App& group, Options& options, const char* name, Handler handler,
-                             const char* description, const char* example) {
+                             const char* description) {
   CLI::App& command = add_command(group, options, name, handler, description);
-  command.footer(fmt::format("Example: {} mirror {} {}", kProgram, name, example));
   return *command.callback([&] {
     require(options.protocol == Protocol::kHttp, "mirrors need --protocol http");
     if (command.get_option_no_throw("--from") == nullptr) return;
@@ -298,12 +297,11 @@ client::Result<MirrorSides> open_mirror_sides(const Options& options, Io& io) {
 }
 
 void add_mirror_commands(CLI::App& app, Options& options) {
-  constexpr const char* kPair = "--from east:8081 --to west:8081";
   MirrorOptions& given = options.mirror;
   CLI::App& group = add_group(app, "mirror", "Keep a standby of another cluster or of etcd");
 
   CLI::App& run = add_mirror_command(group, options, "run", run_mirror_run,
-                                     "Copy a source to its standby until stopped", kPair);
+                                     "Copy a source to its standby until stopped");
   add_source_and_standby(run, given);
   run.add_option("--prefix", given.prefixes, "Copy only these keys, and no users; may be repeated")
       ->allow_extra_args(false)
@@ -314,27 +312,24 @@ void add_mirror_commands(CLI::App& app, Options& options) {
   run.add_option("--metrics", given.metrics_address, "Serve /metrics for Prometheus here")
       ->type_name("HOST:PORT");
 
-  CLI::App& status =
-      add_mirror_command(group, options, "status", run_mirror_status,
-                         "Show the role of a cluster, and its lag", "--to west:8081");
+  CLI::App& status = add_mirror_command(group, options, "status", run_mirror_status,
+                                        "Show the role of a cluster, and its lag");
   add_side(status, "--to", given.to, "Servers of the cluster (default: --server)");
 
-  add_source_and_standby(
-      add_mirror_command(group, options, "verify", run_mirror_verify,
-                         "Compare the keys of both sides at one revision", kPair),
-      given);
+  add_source_and_standby(add_mirror_command(group, options, "verify", run_mirror_verify,
+                                            "Compare the keys of both sides at one revision"),
+                         given);
 
   CLI::App& planned = add_mirror_command(group, options, "switch", run_mirror_switch,
-                                         "Make the standby the primary, and lose nothing", kPair);
+                                         "Make the standby the primary, and lose nothing");
   add_source_and_standby(planned, given);
   add_duration(planned, "--wait", given.wait, 1ms, 24h,
                "How long to wait for etcd's writers to stop")
       ->default_str("1m")
       ->needs("--from-etcd");
 
-  CLI::App& promote =
-      add_mirror_command(group, options, "promote", run_mirror_promote,
-                         "Make a standby the primary after its source was lost", "--to west:8081");
+  CLI::App& promote = add_mirror_command(group, options, "promote", run_mirror_promote,
+                                         "Make a standby the primary after its source was lost");
   add_side(promote, "--to", given.to, "Servers of the standby")->required();
   promote.add_flag("--detach", given.detaches,
                    "Make it an independent cluster instead: it keeps its revisions, and the source "
@@ -343,8 +338,7 @@ void add_mirror_commands(CLI::App& app, Options& options) {
 
   CLI::App& rejoin =
       add_mirror_command(group, options, "rejoin", run_mirror_rejoin,
-                         "Save the lost writes of an old primary, and make it a standby",
-                         "--from west:8081 --to east:8081 --output lost.ndjson");
+                         "Save the lost writes of an old primary, and make it a standby");
   add_side(rejoin, "--from", given.from, "Servers of the promoted cluster")->required();
   add_side(rejoin, "--to", given.to, "Servers of the old primary")->required();
   rejoin

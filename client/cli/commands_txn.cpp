@@ -14,6 +14,19 @@ namespace {
 // Larger than the servers' default limit for a transaction body.
 constexpr uint64_t kDocumentBytesMax = uint64_t{8} << 20;
 
+constexpr const char* kTxnFormat =
+    R"(If all compares hold, "then" runs, and otherwise "else".  Each list is optional.
+
+{"compares": [{"key": "owner", "target": "exists", "value": false}],
+ "then": [{"op": "put", "key": "owner", "text": "me", "ttl": "30s"}],
+ "else": [{"op": "get", "key": "owner"}]}
+
+In a compare, "target" is value, mod_revision, create_revision, version, lease or exists, and
+"op" is = (default), !=, < or >.  In an operation, "op" is put, get, delete or range.
+A key's value is "text", or "value" in base64.  Compares, delete and range also take "prefix".
+
+)";
+
 std::optional<std::string> read_document(const Options& options, Io& io, std::string* error) {
   const auto input = ValueInput::open(options.file, io.in, *error);
   if (!input) return std::nullopt;
@@ -91,6 +104,7 @@ void add_txn_command(CLI::App& app, Options& options) {
       ->required()
       ->type_name("PATH");
   add_request_id(txn, options);
+  txn.footer(kTxnFormat + app.get_footer());
 }
 
 }  // namespace kvstore::cli

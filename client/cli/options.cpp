@@ -11,6 +11,7 @@
 #include "display.hpp"
 #include "exit_code.hpp"
 #include "grpc/transport.hpp"
+#include "help.hpp"
 #include "host/user_path.hpp"
 
 namespace kvstore::cli {
@@ -137,9 +138,14 @@ bool concerns_cluster(const std::string& command) {
 }
 
 std::string usage_message(const CLI::App& app, const CLI::ParseError& error) {
-  if (app.get_subcommands().empty() && !app.remaining().empty()) {
-    return "unknown command or option '" + app.remaining().front() + "'";
+  const CLI::App* command = &app;
+  while (!command->get_subcommands().empty()) command = command->get_subcommands().front();
+  const std::string word = app.remaining().empty() ? "" : app.remaining().front();
+  if (!command->get_subcommands({}).empty() && !app.remaining().empty()) {
+    return "unknown command or option '" + escape(word) + "'" + suggestion_for(*command, word);
   }
+  const std::string suggestion = word.starts_with('-') ? suggestion_for(*command, word) : "";
+  if (!suggestion.empty()) return "unknown option '" + escape(word) + "'" + suggestion;
   if (dynamic_cast<const CLI::ExtrasError*>(&error) != nullptr) {
     // This error lists the arguments backwards, so pass them in reverse.
     return CLI::ExtrasError(app.remaining_for_passthrough(true)).what();
@@ -219,6 +225,7 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   add_namespace_commands(app, options);
   add_audit_command(app, options);
   add_completion_command(app, shell);
+  add_examples(app);
   std::vector<std::string> warnings;
   add_input_rules(app, &warnings);
   try {
