@@ -32,6 +32,7 @@ foreach(unit ${KVS_CLIENT_UNITS})
 endforeach()
 kvs_install_output(share/bash-completion/completions/kvstore-client $<TARGET_FILE:kvstore-client> completion bash)
 kvs_install_output(share/zsh/vendor-completions/_kvstore-client $<TARGET_FILE:kvstore-client> completion zsh)
+kvs_install_output(share/fish/vendor_completions.d/kvstore-client.fish $<TARGET_FILE:kvstore-client> completion fish)
 
 set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME server)
 install(TARGETS kvstore-server RUNTIME DESTINATION bin)

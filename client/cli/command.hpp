@@ -137,7 +137,7 @@ void add_service_key_commands(CLI::App& app, Options& options);
 void add_cert_commands(CLI::App& app, Options& options);
 void add_bench_command(CLI::App& app, Options& options);
 
-// Returns the "bash" or "zsh" completion script for everything that `app` defines.
+// Returns the "bash", "zsh" or "fish" completion script for everything that `app` defines.
 std::string completion_script(const CLI::App& app, const std::string& shell);
 
 }  // namespace kvstore::cli

@@ -17,12 +17,15 @@ struct Context {
   std::string path;  // "member add"; empty: no command yet
   std::vector<Word> words;
   bool files = false;  // file names are valid too
+  const CLI::App* app = nullptr;
 };
 
 struct Definitions {
   std::vector<Context> contexts;
-  std::set<std::string> paths;                              // of all commands
-  std::map<std::string, std::vector<std::string>> choices;  // of options that take a value
+  std::set<std::string> paths;  // of all commands
+  // Of options that take a value.  The key is a shell pattern for the command and the option,
+  // because a name such as --count may be a flag of another command.
+  std::map<std::string, std::vector<std::string>> choices;
 };
 
 // Marks options whose value is a file.
@@ -58,14 +61,15 @@ void add_options(const CLI::App& app, Context* context, Definitions* definitions
     for (const std::string& name : option->get_lnames()) {
       context->words.push_back({"--" + name, option->get_description()});
       const bool takes_value = option->get_items_expected_max() > 0;
-      if (takes_value) definitions->choices["--" + name] = choices_of(*option);
+      const std::string command = app.get_parent() == nullptr ? "*" : "'" + context->path + "'";
+      if (takes_value) definitions->choices[command + "--" + name] = choices_of(*option);
     }
   }
 }
 
 void collect(const CLI::App& app, const CLI::App* parent, const std::string& path,
              Definitions* out) {
-  Context context{path, {}};
+  Context context{path, {}, false, &app};
   const auto commands = app.get_subcommands([](const CLI::App*) { return true; });
   for (const CLI::App* command : commands) {
     context.words.push_back({command->get_name(), command->get_description()});
@@ -81,8 +85,12 @@ void collect(const CLI::App& app, const CLI::App* parent, const std::string& pat
   out->contexts.push_back(std::move(context));
   if (!path.empty()) out->paths.insert(path);
   for (const CLI::App* command : commands) {
-    const std::string below = (path.empty() ? "" : path + " ") + command->get_name();
-    collect(*command, parent == nullptr ? &app : parent, below, out);
+    std::vector<std::string> names = command->get_aliases();
+    names.push_back(command->get_name());
+    for (const std::string& name : names) {
+      collect(*command, parent == nullptr ? &app : parent, (path.empty() ? "" : path + " ") + name,
+              out);
+    }
   }
 }
 
@@ -108,7 +116,7 @@ std::string alternatives_of_options(const Definitions& definitions) {
   return joined(definitions.choices, " | ", [](const auto& entry) { return entry.first; });
 }
 
-// Returns script code shared by both shells.  It finds the current command (`command`) and the
+// Returns script code shared by bash and zsh.  It finds the current command (`command`) and the
 // option that is waiting for a value (`expects`).
 std::string scanner(const Definitions& definitions) {
   return R"(    [[ $word == '=' ]] && continue
@@ -116,12 +124,11 @@ std::string scanner(const Definitions& definitions) {
       expects=''
       continue
     fi
-    case $word in
-      --) return 0 ;;
+    [[ $word == -- ]] && return 0
+    case $command$word in
       )" +
          alternatives_of_options(definitions) +
-         R"() expects=$word ;;
-      -*) ;;
+         R"() expects=$command$word ;;
       *)
         case "${command:+$command }$word" in
           )" +
@@ -194,7 +201,7 @@ _kvstore_client() {
 )" + scanner(definitions) +
                     R"(  done
   if [[ -z $expects && $cur == --*=* ]]; then
-    expects=${cur%%=*}
+    expects=$command${cur%%=*}
     compset -P '*='
   fi
   case $expects in
@@ -228,11 +235,66 @@ fi
   return out;
 }
 
+// Returns the arguments of fish's `complete` for an option or a positional argument.
+std::string fish_arguments(const CLI::Option& option) {
+  std::string out;
+  for (const std::string& name : option.get_lnames()) {
+    out += " -l " + name + " -d " + quoted(option.get_description());
+    if (option.get_items_expected_max() > 0) out += " -r";
+  }
+  const std::vector<std::string> choices = choices_of(option);
+  if (choices == std::vector{kFile}) return out + " -F";
+  return out + " -f -a '" + joined(choices, " ", std::identity()) + "'";
+}
+
+std::string fish_script(const Definitions& definitions) {
+  // Unlike the other shells, fish needs the wildcard inside the quotes.
+  const auto pattern = [](const auto& entry) {
+    return entry.first.starts_with('*') ? quoted(entry.first) : entry.first;
+  };
+  std::string out = R"(# fish completion, written by "kvstore-client completion fish".
+function __kvstore_client_in --argument-names wanted
+  set -l command ''
+  set -l expects ''
+  for word in (commandline -opc)[2..]
+    if test -n "$expects"
+      set expects ''
+      continue
+    end
+    test "$word" = -- && return 1
+    switch "$command$word"
+      case )" + joined(definitions.choices, " ", pattern) +
+                    R"(
+        set expects 1
+    end
+    set -l path (string trim -- "$command $word")
+    contains -- "$path" )" +
+                    joined(definitions.paths, " ", quoted) + R"( && set command $path
+  end
+  test "$command" = "$wanted"
+end
+complete -c kvstore-client -n 'not contains -- -- (commandline -opc)' -f
+)";
+  const std::string always = "complete -c kvstore-client";
+  for (const Context& context : definitions.contexts) {
+    const std::string here = always + " -n \"__kvstore_client_in " + quoted(context.path) + '"';
+    for (const CLI::App* command : context.app->get_subcommands({})) {
+      out += here + " -a " + command->get_name() + " -d " +
+             cli::quoted(command->get_description()) + "\n";
+    }
+    for (const CLI::Option* option : context.app->get_options()) {
+      out += (context.path.empty() ? always : here) + fish_arguments(*option) + "\n";
+    }
+  }
+  return out;
+}
+
 }  // namespace
 
 std::string completion_script(const CLI::App& app, const std::string& shell) {
   Definitions definitions;
   collect(app, nullptr, "", &definitions);
+  if (shell == "fish") return fish_script(definitions);
   return shell == "zsh" ? zsh_script(definitions) : bash_script(definitions);
 }
 

@@ -28,13 +28,14 @@ constexpr const char* kExitCodes =
 void add_completion_command(CLI::App& app, std::string& shell) {
   CLI::App& completion =
       *app.add_subcommand("completion", "Print a shell completion script")->fallthrough();
-  completion.add_option("SHELL", shell, "bash or zsh")
+  completion.add_option("SHELL", shell, "bash, zsh or fish")
       ->required()
-      ->check(CLI::IsMember({"bash", "zsh"}))
+      ->check(CLI::IsMember({"bash", "zsh", "fish"}))
       ->type_name("");
   completion.footer(
       "bash: source <(kvstore-client completion bash)\n"
-      "zsh:  source <(kvstore-client completion zsh), after compinit");
+      "zsh:  source <(kvstore-client completion zsh), after compinit\n"
+      "fish: kvstore-client completion fish | source");
 }
 
 void add_program_options(CLI::App& app, Options& options) {

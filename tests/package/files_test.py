@@ -31,6 +31,8 @@ def test_documents_are_complete():
         equal(shell(f"""source {share}/bash-completion/completions/kvstore-client
                         complete -p kvstore-client""").split()[-1], "kvstore-client")
         assert (share / "zsh/vendor-completions/_kvstore-client").read_text().startswith("#compdef ")
+        equal(shell(f"""fish --no-config -c 'source {share}/fish/vendor_completions.d/kvstore-client.fish
+                        complete -C "kvstore-client mem"'""").split()[0], "member")
 
         notice = (documents / "copyright").read_text()
         for vendored in ROOT.glob("plugins/**/vendor/*/LICENSE"):

@@ -1,11 +1,12 @@
 // Goal: a shell that sources the completion script completes every command and option, and nothing
-// else.
-// Method: bash runs the script's function on command lines; the expected completions are read from
+// else.  The examples in the help are valid.
+// Method: bash and fish run their scripts on command lines; the expected completions are read from
 // the program's own help.
 #include <algorithm>
 #include <array>
 #include <cstdio>
 #include <fstream>
+#include <iterator>
 #include <set>
 
 #include <doctest/doctest.h>
@@ -66,7 +67,7 @@ class Bash {
   const std::string script_ = dir_.path() + "/script";
 };
 
-// The subcommands and long options that the help of a command shows.
+// The subcommands, long options and examples that the help of a command shows.
 struct Help {
   explicit Help(Words command) {
     command.emplace_back("--help");
@@ -74,10 +75,12 @@ struct Help {
     REQUIRE(result.code == 0);
     bool in_commands = false;
     for (const std::string& line : lines_in_order(result.out)) {
+      if (line.starts_with("Example: ")) examples.insert(line.substr(line.find(' ') + 1));
       if (line == "Subcommands:") in_commands = true;
       const size_t begin = line.find_first_not_of(' ');
       if (begin != 2) continue;
-      const size_t end = std::min(line.find_first_of(" =", begin), line.size());
+      const size_t end =
+          std::min(line.find_first_of(in_commands ? " ," : " =", begin), line.size());
       const std::string word = line.substr(begin, end - begin);
       const size_t dashes = word.find("--");
       if (dashes != std::string::npos) {
@@ -95,7 +98,7 @@ struct Help {
     return out;
   }
 
-  std::set<std::string> commands, options;
+  std::set<std::string> commands, options, examples;
 };
 
 // Every command, "member add" included.
@@ -144,8 +147,10 @@ TEST_CASE("bash completes the arguments of options and commands") {
   CHECK(bash.complete({"bench", "--distribution", ""}) ==
         std::set<std::string>{"sequential", "uniform", "zipfian"});
   CHECK(bash.complete({"--server", ""}).empty());
+  CHECK(bash.complete({"watch", "--count", ""}).empty());
+  CHECK(bash.complete({"list", "--count", "--pre"}) == std::set<std::string>{"--prefix"});
   CHECK(bash.complete({"put", "--", "-"}).empty());
-  CHECK(bash.complete({"get", "put", "--keys-"}).empty());
+  CHECK(bash.complete({"get", "put", "--if-"}).empty());
   std::ofstream(bash.dir() + "/a file") << "x";
   CHECK(bash.complete({"put", "k", "--file", "a"}) == std::set<std::string>{"a file"});
   CHECK(bash.complete({"txn", "a"}) == std::set<std::string>{"a file"});
@@ -165,7 +170,60 @@ TEST_CASE("the zsh script defines the same completions") {
     }
   }
   CHECK(result.out.find("files=1") != std::string::npos);
-  CHECK(run_cli({"completion", "fish"}).code == 2);
+  CHECK(run_cli({"completion", "tcsh"}).code == 2);
+}
+
+TEST_CASE("fish completes commands, options and their arguments") {
+  using Set = std::set<std::string>;
+  const test::TempDir dir("fish");
+  std::ofstream(dir.path() + "/script") << run_cli({"completion", "fish"}).out;
+  std::ofstream(dir.path() + "/zz.json") << "{}";
+  const auto complete = [&](const std::string& line) {
+    return lines_of(
+        run_shell("cd " + dir.path() +
+                  " && fish --no-config -c 'source script; complete -C \"kvstore-client " + line +
+                  "\" | cut -f1' 2>&1"));
+  };
+  const Help program({});
+  CHECK(complete("") == program.commands);
+  CHECK(complete("--server put member ") == Help({"member"}).commands);
+  CHECK(complete("cert rotate-ca ") == Set{"begin", "finish"});
+  Set options = Help({"delete"}).options;
+  options.insert(program.options.begin(), program.options.end());
+  CHECK(complete("delete put --") == options);
+  CHECK(complete("del --") == options);
+  CHECK(complete("list --count --format ") == Set{"json", "table"});
+  CHECK(complete("--format=j") == Set{"--format=json"});
+  CHECK(complete("completion ") == Set{"bash", "fish", "zsh"});
+  CHECK(complete("put k --file zz") == Set{"zz.json"});
+  CHECK(complete("txn zz") == Set{"zz.json"});
+  CHECK(complete("get zz").empty());
+  CHECK(complete("--server ").empty());
+}
+
+void check_examples(const Words& command, const std::string& name) {
+  CAPTURE(name);
+  const Help help(command);
+  CHECK((command.empty() || !help.examples.empty()));
+  for (const std::string& example : help.examples) {
+    CHECK(example.starts_with(name));
+    std::istringstream in(example);
+    const Words words(std::istream_iterator<std::string>{in}, {});
+    std::vector<const char*> argv;
+    for (const std::string& word : words) argv.push_back(word.c_str());
+    std::ostringstream out, err;
+    parse_options(static_cast<int>(argv.size()), argv.data(), out, err);
+    CHECK(err.str() == "");
+  }
+  for (const std::string& word : help.commands) {
+    Words below = command;
+    below.push_back(word);
+    check_examples(below, name + " " + word);
+  }
+}
+
+TEST_CASE("the help of every command has an example that parses") {
+  check_examples({}, "kvstore-client");
 }
 
 }  // namespace

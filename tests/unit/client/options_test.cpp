@@ -218,7 +218,7 @@ TEST_CASE("usage errors exit with 2 and one line that names what is wrong") {
       {{"get", "k", "--consistency", "stale", "--max-staleness", "0"}, "--max-staleness: '0'"},
       {{"get", "k", "--min-revision", "-1"}, "--min-revision"},
       {{"completion"}, "SHELL"},
-      {{"completion", "fish"}, "fish"},
+      {{"completion", "tcsh"}, "tcsh"},
       {{"bench", "--connections", "0"},
        "bench: --connections: '0' is not a whole number from 1 to"},
       {{"bench", "--connections", "10001"}, "--connections"},
