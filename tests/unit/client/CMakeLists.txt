@@ -2,7 +2,7 @@ find_package(Poco REQUIRED COMPONENTS Foundation Net)
 
 kvs_test(client_test LABEL unit
   SOURCES async_test.cpp cluster_test.cpp failover_test.cpp request_id_test.cpp requests_test.cpp answers_test.cpp txn_test.cpp
-    credentials_test.cpp nearest_test.cpp scripted_server.cpp ../../support/fake_names.cpp
+    credentials_test.cpp nearest_test.cpp recipes_test.cpp scripted_server.cpp ../../support/fake_names.cpp
   LINK kvstore_client nlohmann_json::nlohmann_json Poco::Net Poco::Foundation)
 
 target_include_directories(client_test PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/../../../client)

@@ -183,6 +183,31 @@ TEST_CASE("values that look special are taken literally") {
   CHECK(dashes.options.value == "--value");
 }
 
+TEST_CASE("put without a value reads standard input, which must not be empty") {
+  CHECK(Parse({"put", "k"}).options.file == "-");
+  const auto result = test::run_cli({"put", "k", "--server", test::dead_url()});
+  CHECK(result.code == 2);
+  CHECK(result.err.find("VALUE or --file") != std::string::npos);
+}
+
+TEST_CASE("--prefix may follow its value") {
+  CHECK(Parse({"--timeout", "2s", "del", "p/", "--dry-run", "--prefix"}).options.prefix == "p/");
+  CHECK(Parse({"watch", "p/", "--prefix", "--", "cat"}).options.watch.prefix == "p/");
+  CHECK(Parse({"delete", "--prefix", "--odd"}).options.prefix == "--odd");
+}
+
+TEST_CASE("the words after -- are a command if the keys are already named") {
+  using Words = std::vector<std::string>;
+  for (const char* command : {"watch", "lock", "elect"}) {
+    CHECK(Parse({command, "k", "--", "jq", "[.a,.b]", "--prefix"}).options.command_line ==
+          Words{"jq", "[.a,.b]", "--prefix"});
+  }
+  CHECK(Parse({"watch", "--prefix=p", "--", "cat"}).options.command_line == Words{"cat"});
+  CHECK(Parse({"watch", "--count", "1", "--", "-k"}).options.key == "-k");
+  CHECK(Parse({"lock", "--", "-k", "ls", "-l"}).options.command_line == Words{"ls", "-l"});
+  CHECK(Parse({"lock", "k", "ls"}).options.command_line == Words{"ls"});
+}
+
 TEST_CASE("a dash is standard input") {
   CHECK(Parse({"put", "k", "-"}).options.file == "-");
   CHECK(Parse({"put", "k", "--file", "-"}).options.file == "-");
@@ -197,7 +222,27 @@ TEST_CASE("usage errors exit with 2 and one line that names what is wrong") {
       {{}, "subcommand"},
       {{"frobnicate"}, "frobnicate"},
       {{"get"}, "KEY"},
-      {{"put", "k"}, "VALUE or --file"},
+      {{"put", "k", "--file", ""}, "--file"},
+      {{"lsit"}, "did you mean 'list'?"},
+      {{"histry", "k"}, "did you mean 'history'?"},
+      {{"rm", "k"}, "did you mean 'delete'?"},
+      {{"lease", "keep-alive", "7"}, "did you mean 'keepalive'?"},
+      {{"delete", "k", "--dryrun"}, "did you mean '--dry-run'?"},
+      {{"\x1b[2J"}, "'\\x1b[2J'\n"},
+      {{"del", "--prefix"}, "--prefix"},
+      {{"del", "", "--prefix"}, "--prefix is empty"},
+      {{"get", "k", "--count"}, "--prefix"},
+      {{"list", "a", "--prefix", "b"}, "--prefix"},
+      {{"watch", "a", "b"}, "unexpected argument 'b'"},
+      {{"watch", "--", "echo", "a"}, "unexpected argument 'a'"},
+      {{"lock", "k", "--"}, "COMMAND"},
+      {{"elect", "e", "v", "--listen"}, "--listen"},
+      {{"undo", "--to", "5"}, "exactly one"},
+      {{"undo", "", "--to", "5"}, "empty"},
+      {{"undo", "--prefix", "", "--to", "5"}, "empty"},
+      {{"undo", "k", "--to", "0"}, "the first is 1"},
+      {{"undo", "k", "--to", "9999-01-01"}, "future"},
+      {{"undo", "k", "--to", "soon"}, "not a time"},
       {{"put", "k", "v", "--file", "f"}, "--file"},
       {{"put", "k", "v", "extra"}, "extra"},
       {{"put", "k", "v", "one", "two"}, "one two"},
