@@ -45,6 +45,10 @@ def test_sizing():
     run_page("docs/sizing.md")
 
 
+def test_cli():
+    run_page("docs/cli.md")
+
+
 def test_troubleshooting():
     run_page("docs/troubleshooting.md")
 
