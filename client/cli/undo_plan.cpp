@@ -127,10 +127,17 @@ client::Result<std::string_view> UndoPlan::find_skip_reason(const UndoStep& step
   } else if (lease != 0) {
     if (std::exchange(checked_lease_, lease) != lease) {
       const auto found = client_.get_lease(lease);
-      if (!found && found.error().kind != client::ErrorKind::kNotFound) return found.error();
-      checked_lease_exists_ = found.ok();
+      if (found) {
+        lease_problem_ = "";
+      } else if (found.error().kind == client::ErrorKind::kNotFound) {
+        lease_problem_ = "its lease has ended";
+      } else if (found.error().kind == client::ErrorKind::kPermissionDenied) {
+        lease_problem_ = "this user may not use its lease";
+      } else {
+        return found.error();
+      }
     }
-    if (!checked_lease_exists_) reason = "its lease has ended";
+    reason = lease_problem_;
   } else if (step.old && step.old->ttl.count() != 0 && !step.current) {
     const client::HistoryOptions last{
         .limit = 1, .revision = current_revision_, .from_revision = old_revision_ + 1};

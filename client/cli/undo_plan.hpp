@@ -55,8 +55,8 @@ class UndoPlan {
   client::Client& client_;
   backup::ScratchFile file_;  // for each write: a Header, the key and the value
   const uint64_t old_revision_, current_revision_;
-  uint64_t checked_lease_ = 0;  // the last one; neighbouring keys often share it
-  bool checked_lease_exists_ = false;
+  uint64_t checked_lease_ = 0;      // the last one; neighbouring keys often share it
+  std::string_view lease_problem_;  // why that lease cannot be used; empty if it can
 };
 
 }  // namespace kvstore::cli

@@ -109,3 +109,18 @@ def test_times_and_compaction():
         # The proof is the key's own oldest version, or a retained change of another key.
         equal(preview("p/a", second), "replace  p/a  2  (now 3)")
         equal(preview("--prefix p/", retained), "replace  p/a  2  (now 3)")
+
+
+def test_with_access_to_one_prefix():
+    with server() as cli:
+        cli.each("role add root", "role add app --read-write p/", "put other x", "compact",
+                 "lease grant 1h --id 7", "put other x --lease 7", "put p/a x --lease 7")
+        for name in "root", "app":
+            cli(f"user add {name} --no-password --role {name}")
+            (cli.dir / name).write_text(cli(f"key create {name}"))
+        cli.each("lease grant 1h --id 8 --token-file root", "put p/c x --lease 8 --token-file root")
+        to = put_and_tell_time(cli, "p/b y")
+        cli.each("del p/ --prefix", "auth on --force --token-file root")
+        cli("undo --prefix p/ --to 2001-01-01 --yes --token-file app", 5)
+        equal(cli(f"undo --prefix p/ --to {to} --yes --token-file app").count("may not use its lease"), 2)
+        equal(cli("get --prefix p/ --token-file app"), "p/b\ny\n")
