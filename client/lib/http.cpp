@@ -54,6 +54,8 @@ class HttpConnection::Session : public Poco::Net::HTTPClientSession {
     }
     clearException();
   }
+  // Waits for the next byte.
+  bool has_ended() { return peek() == std::char_traits<char>::eof(); }
 
  protected:
   int write(const char* buffer, std::streamsize length) override {
@@ -120,6 +122,11 @@ Download receive_stream(std::istream& in, const ValueSink& sink,
     }
     total += static_cast<uint64_t>(got);
   }
+}
+
+bool has_body(const HttpRequest& request, const Poco::Net::HTTPResponse& head) {
+  return request.method != "HEAD" && head.getStatus() != 204 && head.getStatus() != 304 &&
+         head.get("Content-Length", "") != "0";
 }
 
 Headers copy_headers(const Poco::Net::HTTPResponse& response) {
@@ -209,6 +216,11 @@ Exchange HttpConnection::run(const HttpRequest& request, const std::string& auth
   Poco::Net::HTTPResponse response_head;
   rearm();
   std::istream& in = session_->receiveResponse(response_head);
+  // Poco takes the end of the connection for the end of the header.
+  if (request.idle_timeout.count() != 0)
+    session_->set_deadline(Clock::now() + request.idle_timeout);
+  if (has_body(request, response_head) && session_->has_ended())
+    return {ExchangeEnd::kConnectionLost, {}, "connection lost while reading the response"};
   const std::string cluster = response_head.get(kClusterField, "");
   if (!cluster.empty() && !shared_.cluster->accepts(cluster, response_head.getStatus() < 500)) {
     return {wanted.empty() ? ExchangeEnd::kOtherClusterResponded : ExchangeEnd::kOtherCluster,

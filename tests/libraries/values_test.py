@@ -23,7 +23,7 @@ def check(language):
 
         equal(transfer(0), 2)
         before = Server.rss(driver, "VmRSS")
-        proxies.faults += [("PUT", "drop", 0), ("GET", "cut", 20 * MIB)]
+        proxies.faults += [("PUT", "drop", 0), ("GET /api/v1/kv/", "cut", 40), ("GET /api/v1/kv/", "cut", 20 * MIB)]
         equal((transfer(64 * MIB), proxies.faults), (3, []))
         extra = Server.rss(driver, "VmHWM") - before
         print(f"{extra / MIB:.1f} MiB of extra memory")
