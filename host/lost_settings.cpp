@@ -14,10 +14,25 @@ namespace {
 
 constexpr std::string_view kVariablePrefix = "KVSTORE_";
 // These are read or set by kvstore-client, which often shares the server's environment.
-constexpr std::string_view kClientVariables[] = {
-    "BACKUP",   "BACKUP_KEEP",   "BACKUP_KEY_FILE", "CERT_DIR",      "CLUSTER",
-    "LOCK_KEY", "LOCK_REVISION", "PASSWORD",        "PASSWORD_FILE", "SERVER",
-    "TLS",      "TOKEN",         "TOKEN_FILE",      "USER"};
+constexpr std::string_view kClientVariables[] = {"BACKUP",
+                                                 "BACKUP_KEEP",
+                                                 "BACKUP_KEY_FILE",
+                                                 "CERT_DIR",
+                                                 "CLUSTER",
+                                                 "LOCK_KEY",
+                                                 "LOCK_REVISION",
+                                                 "PASSWORD",
+                                                 "PASSWORD_FILE",
+                                                 "SERVER",
+                                                 "TLS",
+                                                 "TOKEN",
+                                                 "TOKEN_FILE",
+                                                 "USER",
+                                                 "KEYSPACE",
+                                                 "WATCH_KEY",
+                                                 "WATCH_KEY_BASE64",
+                                                 "WATCH_REVISION",
+                                                 "WATCH_TYPE"};
 
 // Adds the values below `key` with their dotted keys.  A list of strings is one value.
 void add_settings(const std::string& key, const Json& value, std::map<std::string, Json>* out) {
