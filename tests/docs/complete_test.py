@@ -92,7 +92,7 @@ def test_commands_in_sentences_exist():
 
 
 def test_task_pages():
-    assert "](../README.md#documentation)" in read("docs/README.md"), "docs/README.md leads to no index"
+    assert re.search(r"\]\(\.\./README\.md#documentation\)", read("docs/README.md")), "docs/README.md leads to no index"
     for page in pages():
         name = page.split("/")[-1]
         if not page.startswith("docs/") or name == "README.md":

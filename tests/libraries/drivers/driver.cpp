@@ -21,6 +21,14 @@ T must(kv::Result<T> result) {
   return std::move(*result);
 }
 
+template <typename Call>
+auto until_known(Call call) {
+  while (true) {
+    auto result = call();
+    if (result || result.error().kind != kv::ErrorKind::kUnknownOutcome) return result;
+  }
+}
+
 std::string variable(const std::string& name) {
   const char* value = std::getenv(("KVSTORE_" + name).c_str());
   return value != nullptr ? value : "";
@@ -137,12 +145,12 @@ class Driver {
     }
     if (s.call != "contend") throw std::invalid_argument(s.call);
     return in_parallel(s.count, [&](kv::Client& own) {
-      const uint64_t lease = must(own.grant_lease(1h)).id;
+      const uint64_t lease = must(until_known([&] { return own.grant_lease(1h); })).id;
       const uint64_t token = must(own.lock(s.key, lease)).fencing_token;
       std::ofstream(s.value, std::ios::app) << token << '\n';
       std::this_thread::sleep_for(5ms);
       std::ofstream(s.value, std::ios::app) << token << '\n';
-      const auto revoked = own.revoke_lease(lease);
+      const auto revoked = until_known([&] { return own.revoke_lease(lease); });
       if (!revoked && revoked.error().code != "lease_not_found") must(revoked);
     });
   }
