@@ -59,7 +59,7 @@ function tlsContexts(folder: string): () => SecureContext {
   };
 }
 
-const ballast: unknown[] = [];
+const ballast: unknown[] = [null];
 
 /**
  * V8 frees used buffers when its heap needs a collection, or else only at 32 MiB. A transfer hardly
@@ -67,7 +67,7 @@ const ballast: unknown[] = [];
  */
 async function* withHeapPressure(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   for await (const piece of pieces) {
-    ballast[0] = new Array(piece.length >> 3);
+    ballast.fill(new Array(piece.length >> 3)).fill(null); // a survivor would make the heap grow
     yield piece;
   }
 }
