@@ -38,7 +38,7 @@ add_library(api_http STATIC
   api_error.cpp context.cpp exchange.cpp message.cpp options.cpp params.cpp
   request_metrics.cpp router.cpp service.cpp session.cpp
   text/etag.cpp text/flat_lists.cpp text/idempotency_key.cpp text/json_scanner.cpp text/json_text.cpp text/key_range.cpp
-  text/percent.cpp text/put_body.cpp text/watch_text.cpp
+  text/fold_case.cpp text/percent.cpp text/put_body.cpp text/watch_text.cpp
   handlers/admin.cpp handlers/cluster.cpp handlers/health.cpp handlers/json_body.cpp handlers/kv_common.cpp handlers/kv_list.cpp
   handlers/kv_browse.cpp handlers/kv_range.cpp handlers/kv_read.cpp handlers/kv_stream.cpp handlers/kv_write.cpp
   handlers/metrics.cpp handlers/mirror.cpp handlers/namespaces.cpp handlers/openapi.cpp handlers/range_params.cpp handlers/routes.cpp

@@ -78,6 +78,16 @@ def check_query(node, model, query):
         equal(sum(page["scanned"] for page in found), len(in_range(model, query)))
     else:
         assert found[-1]["count"] or len(found) == 1, "the last page is empty"
+    keys = in_range(model, query)
+    page = ok(node, "GET", "/kv", **query, counts="true", preview=3)
+    equal(page["total"], len(keys))
+    for item in page["items"]:
+        if (group := bytes_of(item, "prefix")) is not None:
+            equal(item["keys"], sum(key.startswith(group) for key in keys))
+        else:
+            value = keys[bytes_of(item, "key")]
+            equal((item["preview"], item["value_bytes"], "value" in item),
+                  (encode(value[:3]), len(value), False))
 
 
 def test_random_queries_match_a_model():
@@ -142,6 +152,24 @@ def test_large_values():
         equal([page["scanned"] for page in pages(node, prefix="huge/", contains="x")], [2])
 
 
+def test_ignoring_case():
+    with Cluster() as cluster:
+        node, kelvin = cluster[0], "\u212a".encode()  # its lower case is k, which is shorter
+        put_all(node, {key: b"" for key in ("Ärger".encode(), "οδος".encode(), b"\xc4RGER")})
+        large = [b"%d" % shift for shift in range(10)]
+        for shift, key in enumerate(large):
+            ok(node, "PUT", "/kv/" + key.decode(), bytes(MIB - 1 - shift) + 3 * kelvin + bytes(9))
+
+        def search(text, **query):
+            return [key for key, _ in entries(pages(node, contains=text, ignore_case=1, **query))]
+
+        equal(search("äRG"), ["Ärger".encode()])
+        equal(search("ΟΣ"), ["οδος".encode()])
+        equal((search(b"\xc4rg"), search(b"\xe4rg")), ([b"\xc4RGER"], []))
+        equal(search("kKk", **{"in": "values"}), large)
+        equal(entries(pages(node, contains="äRG")), [])
+
+
 def test_access_rules_and_rejected_requests():
     with Cluster(settings={"auth.hash_cost": 1}) as cluster:
         root = cluster[0]
@@ -162,7 +190,8 @@ def test_access_rules_and_rejected_requests():
         # A forged cursor that points before the range.
         head = base64.urlsafe_b64decode(cursor + "==")[:9]
         forged = encode(head + b"a").replace("+", "-").replace("/", "_").rstrip("=")
-        for option in ({"separator": "/"}, {"contains": "secret"}, {"contains": "x", "in": "values"}):
+        for option in ({"separator": "/"}, {"contains": "secret"}, {"contains": "x", "in": "values"},
+                       {"counts": 1, "preview": 9}):
             for keys in ({}, {"prefix": "ap"}, {"prefix": "none/"}, {"start": "app/"},
                          {"prefix": "app/", "cursor": forged}):
                 status, document = call(app, "GET", "/kv", limit=1, **keys, **option)
@@ -172,6 +201,10 @@ def test_access_rules_and_rejected_requests():
 def check_rejected_requests(node):
     lines = {"Accept": "application/x-ndjson"}
     for query, headers, text in [
+            ({"ignore_case": 1}, None, '"ignore_case" requires "contains"'),
+            ({"preview": 1025}, None, '"preview" must be 0..1024'),
+            ({"preview": 1}, lines, '"preview" cannot be combined'),
+            ({"counts": 1, "count_only": 1}, None, '"counts" cannot be combined'),
             ({"separator": ""}, None, '"separator" has 0 bytes'),
             ({"contains": "x" * 4097}, None, '"contains" has 4097 bytes'),
             ({"separator": "/", "contains": "a"}, None, 'cannot be combined with "contains"'),

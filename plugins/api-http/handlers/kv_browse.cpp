@@ -1,12 +1,16 @@
-// GET /api/v1/kv with `separator` or `contains`: one page of groups and keys, or of matching keys.
+// GET /api/v1/kv with `separator`, `contains`, `counts` or `preview`: one page of groups and keys,
+// or of matching keys.
 #include <algorithm>
 #include <cstring>
 #include <optional>
 #include <utility>
 
+#include <kvstore/sdk/text/base64.hpp>
+
 #include "handlers/kv_common.hpp"
 #include "handlers/kv_list.hpp"
 #include "handlers/kv_read.hpp"
+#include "text/fold_case.hpp"
 #include "text/json_text.hpp"
 
 namespace kvstore::http {
@@ -48,6 +52,7 @@ class BrowsePage {
       out_.append(",\"scanned\":");
       append_number(examined_keys_, &out_);
     }
+    if (plan_.counts) append_count(",\"total\":", plan_.range);
     append_page_end(reader_.revision(), count_, more ? encode_cursor(plan_.range, last_) : "",
                     &out_);
     Response response;
@@ -58,9 +63,13 @@ class BrowsePage {
  private:
   // Runs one scan. Returns true if keys may remain.
   bool step() {
-    const bool more = reader_.scan(&plan_.rest, plan_.keys_only && !plan_.in_values, kExamineStep,
-                                   kPageBytes, [this](const kvs_item& item) { return take(item); });
-    if (std::exchange(at_group_, false)) return plan_.rest.continue_after_prefix(last_);
+    const bool omits_values = plan_.keys_only && !plan_.in_values && preview_bytes() == 0;
+    const bool more = reader_.scan(&plan_.rest, omits_values, kExamineStep, kPageBytes,
+                                   [this](const kvs_item& item) { return take(item); });
+    if (std::exchange(at_group_, false)) {
+      add_group();
+      return plan_.rest.continue_after_prefix(last_);
+    }
     if (const auto item = std::exchange(large_item_, std::nullopt)) {
       if (large_value_matches(item->value_bytes)) add_key(*item);
     }
@@ -72,7 +81,7 @@ class BrowsePage {
     const std::string_view key = sdk::view(item.key);
     const bool reads_value = plan_.in_values || item.value_bytes <= sdk::kInlineValueBytesMax;
     const uint64_t read_bytes = key.size() + (reads_value ? item.value_bytes : 0);
-    const uint64_t item_bytes = key.size() + (plan_.keys_only ? 0 : item.value.len);
+    const uint64_t item_bytes = key.size() + listed_value(item).size();
     full_ =
         examined_keys_ != 0 &&
         (count_ == plan_.limit || page_bytes_ + item_bytes > kPageBytes ||
@@ -84,31 +93,45 @@ class BrowsePage {
     const std::string_view group = plan_.group_of(key);
     at_group_ = !group.empty();
     last_ = at_group_ ? group : key;
-    if (at_group_) {
-      add_group();
-      return false;
-    }
+    if (at_group_) return false;
     if (plan_.in_values && is_value_external(item)) {
       large_item_ = item;  // a reader cannot be used from within its own scan
       return false;
     }
     const std::string_view text = plan_.in_values ? sdk::view(item.value) : key;
-    if (plan_.contains.empty() || find_bytes(text, plan_.contains) != std::string_view::npos) {
-      add_key(item);
-    }
+    if (plan_.contains.empty() || matches(text)) add_key(item);
     return true;
+  }
+
+  bool matches(std::string_view text) const {
+    const size_t at = plan_.ignores_case ? find_bytes(fold_case(text), plan_.contains)
+                                         : find_bytes(text, plan_.contains);
+    return at != std::string_view::npos;
   }
 
   bool large_value_matches(uint64_t value_bytes) const {
     ValuePieces pieces(last_, value_bytes, false);
     std::string window;
     while (!pieces.at_end()) {
-      // Keep enough of the previous piece for a match that spans two pieces.
-      window.erase(0, window.size() - std::min(window.size(), plan_.contains.size() - 1));
+      // Keep enough of the previous piece for a match that spans two pieces. In another case, a
+      // character may have up to 4 bytes.
+      window.erase(0, window.size() - std::min(window.size(), 4 * plan_.contains.size()));
       pieces.next(reader_, &window);
-      if (find_bytes(window, plan_.contains) != std::string_view::npos) return true;
+      if (matches(window)) return true;
     }
     return false;
+  }
+
+  uint64_t preview_bytes() const { return plan_.preview_bytes.value_or(0); }
+
+  // Returns the part of the value that the page contains.
+  std::string_view listed_value(const kvs_item& item) const {
+    return sdk::view(item.value).substr(0, plan_.keys_only ? preview_bytes() : item.value.len);
+  }
+
+  void append_count(std::string_view member, const KeyRange& range) {
+    out_.append(member);
+    append_number(reader_.count(range.to_abi()), &out_);
   }
 
   void begin_item(uint64_t bytes) {
@@ -119,16 +142,28 @@ class BrowsePage {
   void add_group() {
     begin_item(last_.size());
     append_bytes_member("prefix", last_, &out_);
+    if (plan_.counts) {
+      KeyRange keys = KeyRange::of_prefix(last_);
+      keys.lower = std::max(keys.lower, plan_.range.lower);
+      if (plan_.range.upper && plan_.range.upper->starts_with(last_))
+        keys.upper = plan_.range.upper;
+      append_count(",\"keys\":", keys);
+    }
     out_.push_back('}');
   }
 
   void add_key(kvs_item item) {
     item.key = sdk::slice(last_);  // the key of large_item_ is no longer valid
-    begin_item(last_.size() + (plan_.keys_only ? 0 : item.value.len));
+    begin_item(last_.size() + listed_value(item).size());
     append_item_members(item, !plan_.keys_only, &out_);
     if (plan_.keys_only) {
       out_.append(",\"value_bytes\":");
       append_number(item.value_bytes, &out_);
+    }
+    if (preview_bytes() != 0 && !is_value_external(item)) {
+      out_.append(",\"preview\":\"");
+      sdk::base64_append(listed_value(item), &out_);
+      out_.push_back('"');
     }
     out_.push_back('}');
   }

@@ -8,6 +8,7 @@
 #include "handlers/kv_read.hpp"
 #include "handlers/range_params.hpp"
 #include "handlers/routes.hpp"
+#include "text/fold_case.hpp"
 #include "text/json_text.hpp"
 #include "text/key_range.hpp"
 
@@ -19,6 +20,15 @@ constexpr uint64_t kDefaultLimit = 1000;
 constexpr uint64_t kDefaultScanNs = 30'000'000'000;
 // Number of keys counted between deadline checks.
 constexpr uint64_t kCountStep = 10000;
+constexpr uint64_t kPreviewBytesMax = 1024;
+
+// Throws unless the response is a page, which the parameter `name` needs.
+void require_page(const Params& params, const std::string& name, bool lines) {
+  if (!lines && !params.boolean("count_only", false)) return;
+  throw bad_request("parameter \"" + name + "\" cannot be combined with " +
+                    (lines ? "Accept: application/x-ndjson" : "count_only") +
+                    ": read the pages with \"cursor\" instead");
+}
 
 // Returns the parameter "separator" or "contains", or an empty string if it is absent.
 std::string parse_pattern(const Context& context, const Params& params, const std::string& name,
@@ -30,11 +40,7 @@ std::string parse_pattern(const Context& context, const Params& params, const st
     throw bad_request(subject + "has " + std::to_string(pattern->size()) + " bytes: use 1 to " +
                       std::to_string(context.config.max_key_bytes) + " (max_key_bytes)");
   }
-  if (lines || params.boolean("count_only", false)) {
-    throw bad_request(subject + "cannot be combined with " +
-                      (lines ? "Accept: application/x-ndjson" : "count_only") +
-                      ": read the pages with \"cursor\" instead");
-  }
+  require_page(params, name, lines);
   return *pattern;
 }
 
@@ -51,6 +57,23 @@ void parse_browsing(const Context& context, const Params& params, bool lines, Li
       throw bad_request("parameter \"in\" must be keys or values");
     }
     plan->in_values = *in == "values";
+  }
+  plan->ignores_case = params.boolean("ignore_case", false);
+  if (plan->ignores_case) {
+    if (plan->contains.empty())
+      throw bad_request("parameter \"ignore_case\" requires \"contains\"");
+    plan->contains = fold_case(plan->contains);
+  }
+  plan->counts = params.boolean("counts", false);
+  if (plan->counts) require_page(params, "counts", lines);
+  if (plan->counts && !context.engine.is_complete())
+    throw error_from_status(KVS_E_UNSUPPORTED, "parameter \"counts\" needs a newer server");
+  plan->preview_bytes = params.unsigned_integer("preview");
+  if (plan->preview_bytes) {
+    require_page(params, "preview", lines);
+    if (*plan->preview_bytes > kPreviewBytesMax)
+      throw bad_request("parameter \"preview\" must be 0.." + std::to_string(kPreviewBytesMax));
+    plan->keys_only = true;
   }
 }
 
@@ -136,9 +159,9 @@ Response count_response(const Context& context, ListPlan plan, const Reader& rea
 }
 
 Task<> handle_kv_list(Context& context, const Request& request, Exchange& exchange) {
-  const Params params(request.query,
-                      {"prefix", "start", "end", "limit", "cursor", "keys_only", "count_only",
-                       "reverse", "separator", "contains", "in", KVS_HTTP_READ_PARAMS});
+  const Params params(request.query, {"prefix", "start", "end", "limit", "cursor", "keys_only",
+                                      "count_only", "reverse", "separator", "contains", "in",
+                                      "ignore_case", "counts", "preview", KVS_HTTP_READ_PARAMS});
   const bool lines = request.accepts(kLines);
   const bool count_only = params.boolean("count_only", false);
   kvs_call call = make_call(context, request, params);

@@ -1,6 +1,7 @@
 // Declarations shared by paged and streamed lists.
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include "handlers/kv_common.hpp"
@@ -13,12 +14,17 @@ struct ListPlan {
   KeyRange rest;       // the part of `range` after the cursor
   uint64_t limit = 0;  // 0: all
   bool keys_only = false;
-  std::string separator;    // empty: no groups
-  size_t prefix_bytes = 0;  // the length of the parameter "prefix"
-  std::string contains;     // empty: no search
-  bool in_values = false;   // search the values instead of the keys
+  std::string separator;                  // empty: no groups
+  size_t prefix_bytes = 0;                // the length of the parameter "prefix"
+  std::string contains;                   // empty: no search
+  bool in_values = false;                 // search the values instead of the keys
+  bool ignores_case = false;              // `contains` is folded
+  bool counts = false;                    // count the keys of each group and of the range
+  std::optional<uint64_t> preview_bytes;  // implies keys_only
 
-  bool browses() const { return !separator.empty() || !contains.empty(); }
+  bool browses() const {
+    return !separator.empty() || !contains.empty() || counts || preview_bytes;
+  }
   // Returns the key up to and including the first separator after the prefix. Returns an empty
   // string if the key is in no group.
   std::string_view group_of(std::string_view key) const;
