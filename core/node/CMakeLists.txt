@@ -20,7 +20,8 @@ kvs_library(kvstore_node
           requests/held_calls.cpp requests/leader_check.cpp
           requests/level_check.cpp requests/log_clock.cpp
           requests/proposal_table.cpp requests/proposer.cpp requests/router.cpp
-          status/health.cpp status/status_report.cpp
+          status/health.cpp status/member_stats.cpp status/recent_events.cpp
+          status/status_report.cpp
   LINK kvstore_base kvstore_raft kvstore_wire kvstore_kv PCH json)
 target_link_libraries(kvstore_node PRIVATE nlohmann_json::nlohmann_json)
 target_link_libraries(kvstore_node PUBLIC kvstore_sdk)  # kvstore/sdk/text only

@@ -60,6 +60,10 @@ std::vector<Verb> Node::group_verbs() {
       {"cluster.status", Verb::kLocal, bind_front(&StatusReport::cluster_status, &status_)},
       {"cluster.members", Verb::kLeader, bind_front(&StatusReport::cluster_members, &status_)},
       {kMemberHealthVerb, Verb::kPeer, bind_front(&Health::check, &health_)},
+      {"event.list", Verb::kLocal, bind_front(&RecentEvents::list, &events_)},
+      {"stats.put", Verb::kLocal, bind_front(&MemberStats::put, &stats_)},
+      {"stats.get", Verb::kLocal, bind_front(&MemberStats::get, &stats_)},
+      {kOwnStatsVerb, Verb::kPeer, bind_front(&MemberStats::own, &stats_)},
       {"cluster.transfer", Verb::kLeader, bind_front(&LeadershipTransfer::transfer, &transfer_)},
       {"admin.snapshot", Verb::kLocal, bind_front(&LogCompactor::snapshot, &log_)},
       {"admin.compact", Verb::kLeader, bind_front(&HistoryCompactor::compact, &history_)},
@@ -76,6 +80,7 @@ std::vector<Verb> Node::group_verbs() {
       {"lease.keepalive", Verb::kLeader, bind_front(&Leases::keepalive, &leases_)},
       {"lease.list", Verb::kLeader, bind_front(&Leases::list, &leases_)},
       {"lease.get", Verb::kLeader, bind_front(&Leases::get, &leases_)},
+      {"ttl.get", Verb::kLeader, bind_front(&Leases::get_ttl, &leases_)},
       {"namespace.put", Verb::kLeader, bind_front(&NamespaceVerbs::put, &namespaces_)},
       {"namespace.get", Verb::kLeader, bind_front(&NamespaceVerbs::get, &namespaces_)},
       {"namespace.list", Verb::kLeader, bind_front(&NamespaceVerbs::list, &namespaces_)},
@@ -180,6 +185,7 @@ void Node::on_connected(raft::NodeId peer) {
   discovery_.peers.set_connected(peer, true);
   if (is_provisional(peer)) return;
   discovery_.peers.on_heard(peer, ctx_.now_ms());
+  events_.on_connection(peer, true);
   sessions_.on_connected(peer);
   topology_.on_connected(peer);
   ctx_.step(raft::PeerConnected{peer});
@@ -195,6 +201,7 @@ void Node::on_disconnected(raft::NodeId peer) {
   if (is_provisional(peer)) return;
   topology_.invalidate();
   changes_.settle_removals();
+  events_.on_connection(peer, false);
   forwarder_.on_disconnected(peer);
   ctx_.step(raft::PeerUnreachable{peer});
 }
@@ -403,6 +410,7 @@ bool Node::process_output() {
 }
 
 void Node::on_role_changed() {
+  events_.on_role_changed();
   if (raft().leader() != known_leader_) {
     known_leader_ = raft().leader();
     forwarder_.on_leader_changed();
@@ -423,6 +431,7 @@ void Node::on_configuration_changed() {
   Result<Membership> decoded = Membership::decode(raft().configuration());
   if (!decoded) return stop_for(decoded.status());
   ctx_.set_membership(std::move(*decoded));
+  events_.on_configuration_changed();
   discovery_.dialer.refresh();
   discovery_.dialer.invalidate();  // refresh again when the change is committed
   discovery_.view.publish();

@@ -45,6 +45,8 @@
 #include "node/requests/proposer.hpp"
 #include "node/requests/router.hpp"
 #include "node/status/health.hpp"
+#include "node/status/member_stats.hpp"
+#include "node/status/recent_events.hpp"
 #include "node/status/status_report.hpp"
 
 namespace kvstore::node {
@@ -211,6 +213,8 @@ class Node {
   Health health_{
       ctx_, discovery_.peers, discovery_.formation, discovery_.claim, reserve_, replicas_, reads_};
   StatusReport status_{ctx_, discovery_.peers, changes_, reserve_, health_, forwarder_};
+  MemberStats stats_{ctx_, forwarder_};
+  RecentEvents events_{ctx_};
   Router router_{ctx_,   discovery_.claim, level_check_,  proposer_,
                  reads_, forwarder_,       leader_check_, verbs()};
 

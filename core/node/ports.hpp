@@ -70,6 +70,9 @@ class StatePort {
   // never run if the node stops.
   virtual void read_lease_keys(uint64_t lease, const std::string& after, uint64_t limit,
                                std::function<void(Result<kv::LeaseKeys>)> done) = 0;
+  // The same for the TTL of a key.
+  virtual void read_key_ttl(const std::string& key,
+                            std::function<void(Result<kv::KeyTtl>)> done) = 0;
   // The same for all namespaces.
   virtual void read_namespaces(std::function<void(Result<std::vector<kv::Namespace>>)> done) = 0;
 };

@@ -40,6 +40,7 @@ struct FakePorts : Clock, Executor, LogPort, StatePort, TransportPort, SnapshotP
   void sync() override { ++syncs; }
   void read_lease_keys(uint64_t, const std::string&, uint64_t,
                        std::function<void(Result<kv::LeaseKeys>)>) override {}
+  void read_key_ttl(const std::string&, std::function<void(Result<kv::KeyTtl>)>) override {}
   void read_namespaces(std::function<void(Result<std::vector<kv::Namespace>>)>) override {}
   Status send(raft::NodeId, Lane, std::vector<wire::EncodedMessage> messages) override {
     if (!send_status.ok()) return send_status;

@@ -1,5 +1,7 @@
 // Goal: health and status reports describe the node, even without a response from the leader.
 // Method: the parts run on a PartFixture, without a Node.
+#include "node/status/member_stats.hpp"
+#include "node/status/recent_events.hpp"
 #include "node/status/status_report.hpp"
 #include "part_testing.hpp"
 #include "wire/peer_codec.hpp"
@@ -82,6 +84,59 @@ TEST_CASE_FIXTURE(StatusFixture, "StatusReport: a member without a usable respon
     nlohmann::json members = response()["members"];
     CHECK(members[0]["health"]["status"] == "ok");
     CHECK(members[1]["health"]["status"] == "unknown");
+  }
+}
+
+TEST_CASE_FIXTURE(PartFixture, "RecentEvents: only changes are listed, and only the newest") {
+  RecentEvents events(ctx);
+  const auto types = [&] {
+    events.list(call());
+    const nlohmann::json list = response()["events"];
+    std::vector<std::string> out;
+    for (const auto& event : list) out.push_back(event["type"]);
+    return out;
+  };
+  follow();
+  events.on_configuration_changed();
+  events.on_role_changed();
+  events.on_connection(kN2, true);
+  events.on_connection({77}, false);  // not a member
+  CHECK(types() == std::vector<std::string>{"leader", "started"});
+  for (size_t i = 0; i < RecentEvents::kEventsMax; ++i) events.on_connection(kN2, i % 2 == 1);
+  CHECK(types().size() == RecentEvents::kEventsMax);
+  CHECK(types().front() == "reconnected");
+  CHECK(types().back() == "disconnected");
+}
+
+TEST_CASE_FIXTURE(PartFixture, "MemberStats: only a plugin stores them, up to a limit") {
+  lead();
+  MemberStats stats(ctx, forwarder);
+  const auto put = [&](size_t bytes, bool from_node) {
+    ControlPtr control = call(std::string(bytes, '1'));
+    control->from_node = from_node;
+    stats.put(std::move(control));
+    return outcome().code;
+  };
+  CHECK(put(1, false) == Code::kInvalid);
+  CHECK(put(MemberStats::kDocumentBytesMax + 1, true) == Code::kInvalid);
+  stats.get(call(R"({"node_id":"n1"})"));
+  CHECK(outcome().code == Code::kUnreachable);
+  CHECK(put(MemberStats::kDocumentBytesMax, true) == Code::kOk);
+  stats.get(call(R"({"node_id":"n1"})"));
+  CHECK(outcome().json.size() == MemberStats::kDocumentBytesMax);
+}
+
+TEST_CASE_FIXTURE(PartFixture, "MemberStats: a member that lacks the verb is reported as too old") {
+  follow();
+  MemberStats stats(ctx, forwarder);
+  for (const Code code : {Code::kNotLeader, Code::kUnsupported}) {
+    stats.get(call(R"({"node_id":"n2"})"));
+    const uint64_t number = wire::decode_control_request(ports.sent.back())->request;
+    forwarder.on_response(
+        kN2, Result<wire::ControlResponse>(wire::ControlResponse{number, code, "", ""}));
+    advance(1000);  // the pause after NOT_LEADER
+    for (auto& request : forwarder.take_retries()) forwarder.forward(std::move(request));
+    CHECK(outcome().message == "no statistics from 'n2': its version is too old");
   }
 }
 

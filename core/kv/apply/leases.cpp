@@ -181,6 +181,15 @@ Status lease_not_found(uint64_t id) {
   return Status(Code::kNotFound, fmt::format("there is no lease {}", id), Reason::kLeaseNotFound);
 }
 
+Result<KeyTtl> read_key_ttl(View& view, Bytes key) {
+  Result<Record> record = Record();
+  const Status status =
+      view.get(kTableUser, key, [&](Bytes bytes) { record = decode_record_of(key, bytes); });
+  if (!status.ok() && status.code() != Code::kNotFound) return status;
+  if (!record) return record.status();
+  return KeyTtl{record->mod_revision, record->ttl_ms, record->lease};
+}
+
 Result<LeaseKeys> read_lease_keys(View& view, uint64_t id, Bytes after, uint64_t limit) {
   ScanOptions options;
   options.table = kTableSystem;

@@ -91,4 +91,11 @@ struct LeaseKeys {
 // Reads the keys above `after`, which is empty for the first page.
 Result<LeaseKeys> read_lease_keys(View& view, uint64_t id, Bytes after, uint64_t limit);
 
+struct KeyTtl {
+  uint64_t mod_revision = 0;  // 0: the key does not exist
+  uint64_t ttl_ms = 0;        // 0: it has no TTL
+  uint64_t lease = 0;         // with a TTL, its private lease
+};
+Result<KeyTtl> read_key_ttl(View& view, Bytes key);
+
 }  // namespace kvstore::kv

@@ -12,6 +12,8 @@ constexpr std::pair<Bytes, Need> kVerbNeeds[] = {
     {"health", Need::kNothing},
     {"auth.login", Need::kNothing},
     {"cluster.status", Need::kUser},
+    {"event.list", Need::kUser},
+    {"stats.get", Need::kUser},
     {"cluster.add", Need::kMembers},
     {"cluster.remove", Need::kMembers},
     {"cluster.moved", Need::kMembers},
@@ -39,6 +41,7 @@ constexpr std::pair<Bytes, Need> kVerbNeeds[] = {
     {"lease.list", Need::kUser},
     {"lease.revoke", Need::kUser},
     // These also check whose record or which range they concern.
+    {"ttl.get", Need::kUser},
     {"auth.status", Need::kUser},
     {"auth.check", Need::kUser},
     {"auth.logout", Need::kUser},

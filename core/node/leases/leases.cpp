@@ -36,17 +36,18 @@ Result<uint64_t> required_id(const Control& control) {
   return id;
 }
 
-// Returns the key in `after` or `after_base64`, or "" if there is none.
-Result<std::string> after_key(const Control& control) {
+// Returns the key in the argument `name` or `name`_base64, or "" if there is none.
+Result<std::string> key_argument(const Control& control, const std::string& name) {
   JsonFields args(control.json);
-  const std::string text = args.string("after", "");
-  const std::optional<std::string> bytes = sdk::base64_decode(args.string("after_base64", ""));
+  const std::string encoded = name + "_base64";
+  const std::string text = args.string(name.c_str(), "");
+  const std::optional<std::string> bytes = sdk::base64_decode(args.string(encoded.c_str(), ""));
   if (!args.error().empty()) return invalid_argument(args.error());
-  if (!bytes) return invalid_argument("'after_base64' is not valid base64");
+  if (!bytes) return invalid_argument(fmt::format("'{}' is not valid base64", encoded));
   if (!text.empty() && !bytes->empty())
-    return invalid_argument("use either 'after' or 'after_base64'");
+    return invalid_argument(fmt::format("use either '{}' or '{}'", name, encoded));
   if (text.size() + bytes->size() > kv::kKeyBytesMax)
-    return invalid_argument(fmt::format("'after' is longer than {} bytes", kv::kKeyBytesMax));
+    return invalid_argument(fmt::format("'{}' is longer than {} bytes", name, kv::kKeyBytesMax));
   return text + *bytes;
 }
 
@@ -224,6 +225,10 @@ void Leases::get(ControlPtr control) {
   confirm_leading(std::move(control), &Leases::serve_get);
 }
 
+void Leases::get_ttl(ControlPtr control) {
+  confirm_leading(std::move(control), &Leases::serve_ttl);
+}
+
 void Leases::confirm_leading(ControlPtr control, void (Leases::*serve)(ControlPtr)) {
   leader_.confirm(std::move(control), [this, serve](ControlPtr call) {
     maybe_begin_leading();
@@ -295,7 +300,7 @@ void Leases::serve_list(ControlPtr control) {
 
 void Leases::serve_get(ControlPtr control) {
   const Result<uint64_t> wanted = required_id(*control);
-  const Result<std::string> after = after_key(*control);
+  const Result<std::string> after = key_argument(*control, "after");
   Status status = wanted ? after.status() : wanted.status();
   const uint64_t id = wanted ? *wanted : 0;
   const std::optional<LeaseClock::Lease> lease = clock_.find(id);
@@ -334,6 +339,38 @@ void Leases::send_keys(ControlPtr control, const LeaseClock::Lease& lease, kv::L
   out["keys"] = ordered_json::array();
   for (const std::string& key : keys.keys) out["keys"].push_back(key_json(key));
   out["more_keys"] = keys.more;
+  control->finish(Code::kOk, {}, out.dump());
+}
+
+void Leases::serve_ttl(ControlPtr control) {
+  const Result<std::string> key = key_argument(*control, "key");
+  if (!key) return control->fail(key.status());
+  if (key->empty()) return control->fail(invalid_argument("'key' is required"));
+  if (const kv::auth::User* user = leader_.restricted_user(*control)) {
+    const Status allowed = ctx_.applied().rules->check_key(*user, kv::auth::kRead, *key);
+    if (!allowed.ok()) return control->fail(allowed);
+  }
+  const uint64_t number =
+      held_.hold(std::move(control), {Code::kTimeout, "timed out reading the key"});
+  ctx_.ports().state->read_key_ttl(*key, [this, number](Result<kv::KeyTtl> found) {
+    ctx_.ports().executor->post([this, number, found = std::move(found)] {
+      ControlPtr call = held_.take(number);
+      if (!call) return;
+      if (!found) return call->fail(found.status());
+      send_ttl(std::move(call), *found);
+    });
+  });
+}
+
+void Leases::send_ttl(ControlPtr control, const kv::KeyTtl& found) {
+  if (found.mod_revision == 0) return control->finish(Code::kNotFound, "the key does not exist");
+  ordered_json out{{"mod_revision", found.mod_revision}};
+  if (found.ttl_ms != 0) {
+    const std::optional<LeaseClock::Lease> lease = clock_.find(found.lease);
+    if (!lease) return control->finish(Code::kBusy, "the key has just changed: ask again");
+    out["ttl_ms"] = found.ttl_ms;
+    out["remaining_ms"] = lease->remaining_ms;
+  }
   control->finish(Code::kOk, {}, out.dump());
 }
 

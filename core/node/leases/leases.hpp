@@ -23,12 +23,13 @@ class Leases {
   Leases(Context& ctx, Proposer& proposer, LeaderCheck& leader, Forwarder& forwarder,
          HeldCalls& held);
 
-  // The verbs lease.*. Call them through LeaderCheck::admit().
+  // The verbs lease.* and ttl.get. Call them through LeaderCheck::admit().
   void grant(ControlPtr control);
   void revoke(ControlPtr control);
   void keepalive(ControlPtr control);
   void list(ControlPtr control);
   void get(ControlPtr control);
+  void get_ttl(ControlPtr control);
 
   void on_applied(const kv::LeaseChanges& changes);
   // Restarts the lease clock once per term in which this node is the leader.
@@ -56,6 +57,8 @@ class Leases {
   void serve_get(ControlPtr control);
   void read_keys(ControlPtr control, const LeaseClock::Lease& lease, const std::string& after);
   void send_keys(ControlPtr control, const LeaseClock::Lease& lease, kv::LeaseKeys keys);
+  void serve_ttl(ControlPtr control);
+  void send_ttl(ControlPtr control, const kv::KeyTtl& found);
   void reject(ControlPtr control, const Status& why);
 
   Context& ctx_;

@@ -37,7 +37,7 @@ bool reads_like_a_snapshot(Bytes verb) {
 }
 
 uint8_t event_of_verb(Bytes verb) {
-  if (verb == "health" || verb == "auth.check") return 0;
+  if (verb == "health" || verb == "auth.check" || verb == "stats.put") return 0;
   if (verb.ends_with(".get") || verb.ends_with(".list") || verb.ends_with(".status") ||
       verb == "cluster.members") {
     return kAuditRead;

@@ -21,11 +21,16 @@ constexpr Bytes kReadingVerbs[] = {
     "lease.list",    "auth.status",    "auth.login",      "auth.user.get", "auth.user.list",
     "auth.role.get", "auth.role.list", "auth.key.list",   "namespace.get", "namespace.list",
     "auth.ticket",   "auth.check",     "keyspace.get",    "keyspace.list", "mirror.status",
-    "mirror.feed",   "mirror.value",   "mirror.digest"};
+    "mirror.feed",   "mirror.value",   "mirror.digest",   "event.list",    "stats.get",
+    "ttl.get"};
+
+bool is_diagnostic(Bytes verb) {
+  return verb == "health" || verb == "cluster.status";
+}
 
 // Returns true if a plugin may use the verb for itself.
 bool takes_null_call(Bytes verb) {
-  return verb == "health" || verb == "cluster.status";
+  return is_diagnostic(verb) || verb == "stats.put";
 }
 
 // Adds the check of auth.required. The messages of the checks name nodes and files, so only users
@@ -75,7 +80,7 @@ struct ControlRequest {
     if (is_login()) return {.login = true};
     return {.arguments = &json,
             .action = verb,
-            .diagnostic = takes_null_call(verb),
+            .diagnostic = is_diagnostic(verb),
             .probe = verb == "health"};
   }
   uint64_t bytes() const { return verb.size() + json.size(); }

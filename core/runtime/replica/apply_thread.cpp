@@ -91,6 +91,10 @@ void ApplyThread::read_lease_keys(uint64_t lease, const std::string& after, uint
   post_read([=](kv::View& view) { return kv::read_lease_keys(view, lease, after, limit); },
             std::move(done));
 }
+void ApplyThread::read_key_ttl(const std::string& key,
+                               std::function<void(Result<kv::KeyTtl>)> done) {
+  post_read([=](kv::View& view) { return kv::read_key_ttl(view, key); }, std::move(done));
+}
 void ApplyThread::read_namespaces(std::function<void(Result<std::vector<kv::Namespace>>)> done) {
   post_read(&kv::read_namespaces, std::move(done));
 }

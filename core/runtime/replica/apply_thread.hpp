@@ -43,6 +43,7 @@ class ApplyThread : public StatePort {
   void sync() override;
   void read_lease_keys(uint64_t lease, const std::string& after, uint64_t limit,
                        std::function<void(Result<kv::LeaseKeys>)> done) override;
+  void read_key_ttl(const std::string& key, std::function<void(Result<kv::KeyTtl>)> done) override;
   void read_namespaces(std::function<void(Result<std::vector<kv::Namespace>>)> done) override;
   // Replaces the state. Ordered with apply(). On success, `done` runs on the apply thread.
   void install(std::shared_ptr<plugin::Restore> restore, raft::SnapshotMeta meta,

@@ -378,6 +378,9 @@ struct FakeTable {
                             kvs_done done, void* user, kvs_error* err) noexcept {
     FakeEngine& e = engine(ctx);
     if (e.drained_) return closed(err);
+    // A timer sends this verb. It must not appear among the calls that requests cause.
+    if (std::string_view(verb) == "stats.put")
+      return sdk::fail(err, KVS_E_UNSUPPORTED, "no other members");
     Scripted answer;
     answer.status = KVS_E_UNSUPPORTED;
     {

@@ -517,6 +517,11 @@ void SimNode::read_lease_keys(uint64_t lease, const std::string& after, uint64_t
   });
 }
 
+void SimNode::read_key_ttl(const std::string& key, std::function<void(Result<kv::KeyTtl>)> done) {
+  later(world_->between(10, disk_faults.apply_max_us),
+        [this, key, done] { done(kv::read_key_ttl(*store_->open_view().value(), key)); });
+}
+
 void SimNode::read_namespaces(std::function<void(Result<std::vector<kv::Namespace>>)> done) {
   later(world_->between(10, disk_faults.apply_max_us),
         [this, done] { done(kv::read_namespaces(*store_->open_view().value())); });

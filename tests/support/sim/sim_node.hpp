@@ -245,6 +245,7 @@ class SimNode final : public Endpoint,
   void sync() override;
   void read_lease_keys(uint64_t lease, const std::string& after, uint64_t limit,
                        std::function<void(Result<kv::LeaseKeys>)> done) override;
+  void read_key_ttl(const std::string& key, std::function<void(Result<kv::KeyTtl>)> done) override;
   void read_namespaces(std::function<void(Result<std::vector<kv::Namespace>>)> done) override;
   Status send(raft::NodeId to, node::Lane lane,
               std::vector<wire::EncodedMessage> messages) override;

@@ -1,0 +1,46 @@
+#include "node/status/member_stats.hpp"
+
+#include <memory>
+#include <utility>
+
+#include "node/json_fields.hpp"
+
+namespace kvstore::node {
+
+void MemberStats::put(ControlPtr control) {
+  if (!control->from_node) return control->fail(invalid_argument("'stats.put' needs a NULL call"));
+  if (control->json.size() > kDocumentBytesMax)
+    return control->fail(invalid_argument("the statistics have more than 1 MiB"));
+  document_ = std::move(control->json);
+  control->finish(Code::kOk, {}, "{}");
+}
+
+void MemberStats::own(ControlPtr control) const {
+  if (document_.empty())
+    return control->finish(Code::kUnreachable, "no HTTP API serves this keyspace there");
+  control->finish(Code::kOk, {}, document_);
+}
+
+void MemberStats::get(ControlPtr control) {
+  JsonFields args(control->json);
+  const std::string name = args.string("node_id");
+  if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
+  const MemberInfo* member = ctx_.membership().find_name(name);
+  if (member == nullptr)
+    return control->fail({Code::kNotFound, "'" + name + "' is not a member", Reason::kNotAMember});
+  auto ask = std::make_unique<Control>();
+  ask->verb = kOwnStatsVerb;
+  ask->deadline_ms = control->deadline_ms;
+  ask->may_forward = false;
+  ask->done = Completion<ControlOutcome>(
+      [name, call = std::shared_ptr<Control>(std::move(control))](ControlOutcome&& outcome) {
+        if (outcome.code == Code::kOk) return call->done(std::move(outcome));
+        const bool is_old = outcome.code == Code::kNotLeader || outcome.code == Code::kUnsupported;
+        call->finish(Code::kUnreachable, "no statistics from '" + name + "': " +
+                                             (is_old ? "its version is too old" : outcome.message));
+      });
+  if (member->id == ctx_.identity().id) return own(std::move(ask));
+  forwarder_.ask_member(member->id, std::move(ask));
+}
+
+}  // namespace kvstore::node
