@@ -31,10 +31,34 @@ bool optional_boolean(const json& document, const char* name) {
   return field->get<bool>();
 }
 
+std::string node_in_path(const Request& request) {
+  std::string name = decode_path(request.tail, "the node name");
+  if (name.empty()) throw bad_request("the node name in the path is empty");
+  if (!sdk::is_utf8(name)) throw bad_request("the node name in the path is not UTF-8");
+  return name;
+}
+
 Task<> handle_status(Context& context, const Request& request, Exchange& exchange) {
   VerbCall verb(context, request, exchange, {"health"});
   if (verb.params.boolean("health", false)) verb.set("health", true);
   return verb.run("cluster.status");
+}
+
+Task<> handle_events(Context& context, const Request& request, Exchange& exchange) {
+  return VerbCall(context, request, exchange).run("event.list");
+}
+
+Task<> handle_member_stats(Context& context, const Request& request, Exchange& exchange) {
+  const Params params(request.query, {"since"});
+  const uint64_t since_ms = params.unsigned_integer("since").value_or(0);
+  const std::string arguments = json{{"node_id", node_in_path(request)}}.dump();
+  const kvs_call call = make_call(context, request, params);
+  Response response;
+  const auto take = [&](const kvs_result& result) { response.body = sdk::view(result.json); };
+  co_await control(exchange, call, "stats.get", arguments, take);
+  const auto shorten = [&] { response.body = StatsHistory::shorten(response.body, since_ms); };
+  co_await run_blocking(exchange, shorten);
+  exchange.respond(std::move(response));
 }
 
 // Returns 200 if the node has the requested role, or 202 if the change is still in progress.
@@ -62,9 +86,7 @@ Task<> handle_add(Context& context, const Request& request, Exchange& exchange) 
 
 Task<> handle_remove(Context& context, const Request& request, Exchange& exchange) {
   VerbCall verb(context, request, exchange, {"force"});
-  const std::string name = decode_path(request.tail, "the node name");
-  if (name.empty()) throw bad_request("the node name in the path is empty");
-  if (!sdk::is_utf8(name)) throw bad_request("the node name in the path is not UTF-8");
+  const std::string name = node_in_path(request);
   verb.set("force", verb.params.boolean("force", false));
   return verb.set("node_id", name).run("cluster.remove");
 }
@@ -80,6 +102,10 @@ Task<> handle_transfer(Context& context, const Request& request, Exchange& excha
 void add_cluster_routes(Router* router) {
   router->add({Method::kGet, "/api/v1/cluster/status", RouteClass::kWaiting, "cluster_status",
                handle_status});
+  router->add({Method::kGet, "/api/v1/cluster/events", RouteClass::kWaiting, "cluster_events",
+               handle_events});
+  router->add({Method::kGet, "/api/v1/cluster/stats/*", RouteClass::kWaiting, "cluster_stats",
+               handle_member_stats});
   router->add(with_json_body(
       {Method::kPost, "/api/v1/cluster/nodes", RouteClass::kWaiting, "cluster_add", handle_add}));
   router->add({Method::kDelete, "/api/v1/cluster/nodes/*", RouteClass::kWaiting, "cluster_remove",

@@ -60,6 +60,13 @@ Task<> handle_revoke(Context& context, const Request& request, Exchange& exchang
   return VerbCall(context, request, exchange).set("id", parse_id(request.tail)).run("lease.revoke");
 }
 
+Task<> handle_ttl(Context& context, const Request& request, Exchange& exchange) {
+  VerbCall verb(context, request, exchange, {"key"});
+  const std::string* key = verb.params.text("key");
+  if (key == nullptr) throw bad_request("parameter \"key\" is required");
+  return verb.set("key_base64", sdk::base64_encode(*key)).run("ttl.get");
+}
+
 }  // namespace
 
 void add_lease_routes(Router* router) {
@@ -71,6 +78,7 @@ void add_lease_routes(Router* router) {
   router->add({Method::kGet, "/api/v1/leases/*", RouteClass::kData, "lease_get", handle_lease_get});
   router->add(
       {Method::kDelete, "/api/v1/leases/*", RouteClass::kData, "lease_revoke", handle_revoke});
+  router->add({Method::kGet, "/api/v1/ttl", RouteClass::kData, "ttl_get", handle_ttl});
 }
 
 }  // namespace kvstore::http

@@ -4,6 +4,8 @@
 #include <cmath>
 #include <utility>
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include <nlohmann/json.hpp>
 
 #include "stats/series.hpp"
@@ -13,6 +15,12 @@ namespace {
 
 uint64_t nearest_steps(uint64_t duration_ms) {
   return (duration_ms + StatsHistory::kStepMs / 2) / StatsHistory::kStepMs;
+}
+
+// Returns the index of the first of `count` samples that is after `since_ms`. Rounding lets a
+// client pass an earlier until_ms, although the two clocks drift.
+size_t first_after(uint64_t since_ms, uint64_t until_ms, size_t count) {
+  return count - std::min<size_t>(nearest_steps(until_ms - std::min(since_ms, until_ms)), count);
 }
 
 // Three decimal places keep the response short.
@@ -46,9 +54,7 @@ void StatsHistory::add(Scrape scrape, uint64_t now_ms) {
 
 std::string StatsHistory::document(uint64_t now_ms, uint64_t wall_ms, uint64_t since_ms) const {
   const uint64_t until_ms = wall_ms + start_ms_ + step_ * kStepMs - now_ms;
-  // Rounding lets a client pass an earlier until_ms, although the two clocks drift.
-  const uint64_t wanted = nearest_steps(until_ms - std::min(since_ms, until_ms));
-  const size_t first = samples_.size() - std::min<size_t>(wanted, samples_.size());
+  const size_t first = first_after(since_ms, until_ms, samples_.size());
 
   using nlohmann::ordered_json;
   ordered_json all, sources, limits = ordered_json::object();
@@ -70,6 +76,15 @@ std::string StatsHistory::document(uint64_t now_ms, uint64_t wall_ms, uint64_t s
                          {"series", std::move(all)},
                          {"sources", std::move(sources)},
                          {"limits", std::move(limits)}};
+  return out.dump() + "\n";
+}
+
+std::string StatsHistory::shorten(std::string_view document, uint64_t since_ms) {
+  auto out = sdk::parse_json<nlohmann::ordered_json>(document);
+  for (auto& values : out.at("series")) {
+    const size_t first = first_after(since_ms, out.at("until_ms"), values.size());
+    values.erase(values.begin(), values.begin() + static_cast<ptrdiff_t>(first));
+  }
   return out.dump() + "\n";
 }
 

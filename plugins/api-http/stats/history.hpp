@@ -28,6 +28,9 @@ class StatsHistory {
   void add(Scrape scrape, uint64_t now_ms);
   // Returns the response with the samples after `since_ms`. It and `wall_ms` are Unix times.
   std::string document(uint64_t now_ms, uint64_t wall_ms, uint64_t since_ms) const;
+  // Keeps only the samples after `since_ms` in another member's document(). Throws if it is
+  // malformed.
+  static std::string shorten(std::string_view document, uint64_t since_ms);
 
  private:
   using Sample = std::vector<std::optional<double>>;  // in the order of stats_series()

@@ -22,6 +22,11 @@ Scrape scrape(const sdk::Engine& engine) {
   }
 }
 
+uint64_t unix_time_ms() {
+  const auto time = std::chrono::system_clock::now().time_since_epoch();
+  return static_cast<uint64_t>(time / std::chrono::milliseconds(1));
+}
+
 }  // namespace
 
 StatsSampler::StatsSampler(sdk::Engine engine, sdk::Host host)
@@ -44,21 +49,21 @@ uint64_t StatsSampler::now_ms() const {
 
 void StatsSampler::run() {
   std::unique_lock lock(mutex_);
-  while (!stop_requested_.wait_for(lock, std::chrono::milliseconds(history_.wait_ms(now_ms())),
-                                   [this] { return stopping_; })) {
+  do {
     try {
       history_.add(scrape(engine_), now_ms());
+      engine_.control(nullptr, "stats.put", history_.document(now_ms(), unix_time_ms(), 0),
+                      [](const kvs_result&) {});
     } catch (const std::exception&) {
-      // The host is out of memory. This step has no sample.
+      // The host is out of memory, busy, or too old for the verb. The next step tries again.
     }
-  }
+  } while (!stop_requested_.wait_for(lock, std::chrono::milliseconds(history_.wait_ms(now_ms())),
+                                     [this] { return stopping_; }));
 }
 
 std::string StatsSampler::document(uint64_t since_ms) const {
   std::lock_guard lock(mutex_);
-  const auto wall = std::chrono::duration_cast<std::chrono::milliseconds>(
-      std::chrono::system_clock::now().time_since_epoch());
-  return history_.document(now_ms(), static_cast<uint64_t>(wall.count()), since_ms);
+  return history_.document(now_ms(), unix_time_ms(), since_ms);
 }
 
 }  // namespace kvstore::http

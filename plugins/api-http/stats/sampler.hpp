@@ -1,4 +1,5 @@
-// Samples the host's metrics on the thread `http-stats`.
+// Samples the host's metrics on the thread `http-stats`. Hands the statistics to the node after
+// each sample, so that other members can ask for them.
 #pragma once
 
 #include <condition_variable>

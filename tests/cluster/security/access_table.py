@@ -58,6 +58,7 @@ API = {
     "GET /history": Row(READ, at("/history?prefix=k/")),
     "GET /watch": Row(READ, at("/watch?prefix=k/&from_revision=1&wait=1m")),
 
+    "GET /ttl": Row(READ, at("/ttl?key=k/planted-key"), "ttl.get"),
     "POST /leases": Row(USER, sends({"ttl": "1h"}), "lease.grant"),
     "GET /leases": Row(USER, verb="lease.list"),
     "GET /leases/{id}": Row(LEASE_READER, lambda s: {"path": f"/leases/{s.lease()}"}, "lease.get"),
@@ -67,6 +68,8 @@ API = {
         LEASE_OWNER, lambda s: {"path": f"/leases/{s.lease()}"}, "lease.revoke"),
 
     "GET /cluster/status": Row(USER, verb="cluster.status"),
+    "GET /cluster/events": Row(USER, verb="event.list"),
+    "GET /cluster/stats/{name}": Row(USER, at("/cluster/stats/node1"), "stats.get"),
     "POST /cluster/nodes": Row(
         MEMBERS, at("/cluster/nodes?timeout=1s", {"node_id": "new", "address": UNUSED_ADDRESS}),
         "cluster.add"),
