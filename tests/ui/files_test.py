@@ -7,7 +7,7 @@ import hashlib
 from harness import ROOT, equal
 
 UI = ROOT / "plugins/api-http/ui"
-OWN_BYTES_MAX = 160 * 1024
+OWN_BYTES_MAX = 232 * 1024
 
 
 def test_size_and_checksums():
@@ -16,8 +16,10 @@ def test_size_and_checksums():
     size = sum(file.stat().st_size for file in own)
     assert 0 < size <= OWN_BYTES_MAX, f"the console has {size} bytes, the limit is {OWN_BYTES_MAX}"
 
-    [folder] = [path for path in (UI / "vendor").iterdir() if path.is_dir()]
-    sums = folder / "SHA256SUMS"
-    equal({(hashlib.sha256(file.read_bytes()).hexdigest(), file.name)
-           for file in folder.iterdir() if file != sums},
-          {tuple(line.split()) for line in sums.read_text().splitlines()})
+    folders = sorted((UI / "vendor").iterdir())
+    equal([folder.name for folder in folders], ["codemirror-6", "uplot-1.6.32"])
+    for folder in folders:
+        sums = folder / "SHA256SUMS"
+        equal({(hashlib.sha256(file.read_bytes()).hexdigest(), file.name)
+               for file in folder.iterdir() if file != sums},
+              {tuple(line.split()) for line in sums.read_text().splitlines()})
