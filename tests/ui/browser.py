@@ -171,6 +171,12 @@ class Browser:
         file.unlink()
         return file.name, content
 
+    def upload(self, content):
+        """Chooses a new file with these bytes in the page's file field."""
+        with tempfile.NamedTemporaryFile(dir=self._downloads.parent, delete=False) as file:
+            file.write(content)
+        self.driver.find_element("css selector", "[type=file]").send_keys(file.name)
+
     def messages(self):
         """Returns the new messages of the browser's console."""
         return self.driver.get_log("browser")

@@ -12,6 +12,7 @@ sys.path += [str(ROOT / "tests/routes"), str(ROOT / "tests/cluster/security")]
 from api import ok  # noqa: E402
 
 SETTINGS = {"raft.election_timeout_ms": 5000}
+HOSTILE = """<img src=x onerror="console.error(1)"></p>'&amp;%2f?#键"""
 SCREENSHOTS = BUILD / "tests/ui/screenshots"
 AUDIT_SCRIPT = Path(__file__).with_name("audit.js").read_text()
 
@@ -75,17 +76,17 @@ def unnamed_controls(browser):
 
 
 def audit(browser, name):
-    """Checks the current view in both themes and at two widths.  Saves two screenshots."""
+    """Checks the current view in both themes and at two widths.  Saves screenshots."""
     equal(unnamed_controls(browser), [])
-    for theme, width in (("dark", 1280), ("dark", 360), ("light", 1280)):
+    equal(browser.run("return document.querySelector('[onerror]')"), None)
+    for theme, width in (("dark", 1280), ("dark", 360), ("light", 360), ("light", 1280)):
         browser.resize(width)
         browser.wait(f"{name} to fit into {width} pixels", lambda: browser.run(
             "const page = document.documentElement; return page.scrollWidth <= page.clientWidth"))
         browser.prefer(theme)
         browser.wait(f"the {theme} theme", lambda: theme_of(browser) == theme)
         equal((name, theme, browser.run(AUDIT_SCRIPT)), (name, theme, []))
-        if (theme, width) != ("dark", 1280):
-            browser.screenshot(SCREENSHOTS / f"{name}-{theme}-{width}.png")
+        browser.screenshot(SCREENSHOTS / f"{name}-{theme}-{width}.png")
 
 
 def theme_of(browser):
@@ -95,3 +96,14 @@ def theme_of(browser):
 def see_links(browser, table, names):
     """Waits until a table has exactly these links."""
     browser.wait(f"the links {names}", lambda: browser.names("link", ("table", table)) == names)
+
+
+def confirm(browser, button):
+    browser.click("button", button, ("dialog", None))
+    browser.gone("dialog")
+
+
+def refused(browser, button, message):
+    """Clicks a button of the dialog, which must stay open and show the message."""
+    browser.click("button", button, ("dialog", None))
+    browser.see(message, ("dialog", None))

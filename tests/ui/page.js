@@ -17,8 +17,9 @@ window.testing = (() => {
   /** Returns the control if it is enabled, uncovered and in the tab order. Gives it the focus. */
   function operable(role, name, within) {
     const [element] = all(role, name, within);
-    if (!element?.matches("a[href], button, input, select, textarea")) return null;
+    if (!element?.matches("a[href], button, input, select, [contenteditable]")) return null;
     if (element.matches(":disabled, [aria-disabled=true], [readonly], [tabindex='-1']")) return null;
+    if (element.ariaReadOnly === "true") return null;
     element.scrollIntoView({ block: "center", behavior: "instant" });
     const { x, y, width, height } = element.getClientRects()[0];
     if (!element.contains(document.elementFromPoint(x + width / 2, y + height / 2))) return null;
@@ -32,14 +33,21 @@ window.testing = (() => {
     return true;
   }
 
+  async function editorOf(element) {
+    const { EditorView } = await import(new URL("vendor/codemirror-6/codemirror.js", location));
+    return EditorView.findFromDOM(element);
+  }
+
+  const valueOf = async (element) => element.value ?? (await editorOf(element)).state.doc.toString();
+
   const nextTask = () => new Promise((resolve) => setTimeout(resolve));
 
-  /** Runs `act`. If that changes the address, waits until the page has handled the change. */
+  /** Runs `act`. If that opens another address, waits until the page has handled the change. */
   async function settle(act) {
-    const before = location.href;
+    const before = navigation.currentEntry.key;
     const handled = new Promise((resolve) => addEventListener("hashchange", resolve, { once: true }));
     act();
-    if (location.href !== before) await handled.then(nextTask);
+    if (navigation.currentEntry.key !== before) await handled.then(nextTask);
     return true;
   }
 
@@ -51,7 +59,7 @@ window.testing = (() => {
     exists: (role, name, within) => all(role, name, within).length > 0,
     names: (role, within) => all(role, null, within).map(nameOf),
     text: (within) => (within ? all(...within, null)[0] : document.body)?.innerText ?? "",
-    value: (role, name) => all(role, name).map((element) => element.value),
+    value: (role, name) => Promise.all(all(role, name).map(valueOf)),
     focused: () => [document.activeElement.computedRole, nameOf(document.activeElement)],
     /** Returns the addresses of the finished requests, except those that got the status 503. */
     requests: () => requests.filter((entry) => entry.responseStatus !== 503).map(({ name }) => name),
@@ -60,9 +68,12 @@ window.testing = (() => {
       const element = operable(role, name, within);
       return element && settle(() => element.click());
     },
-    fill(role, name, text) {
+    async fill(role, name, text) {
       const element = operable(role, name);
-      return element && change(element, text);
+      if (!element?.isContentEditable) return element && change(element, text);
+      const editor = await editorOf(element);
+      editor.dispatch({ changes: { from: 0, to: editor.state.doc.length, insert: text } });
+      return true;
     },
     choose(name, label) {
       const element = operable("combobox", name);

@@ -8,6 +8,8 @@ from cluster_test import check_snapshot_download
 from harness import equal
 from pki import Pki
 
+STORED = "return [localStorage.length, sessionStorage.length, document.cookie]"
+
 
 def test_login_and_permissions():
     with (secured(3, SETTINGS, pki=Pki()) as cluster,
@@ -31,11 +33,13 @@ def as_root(browser, cluster):
     log_in(browser, "root", "root secret")
     browser.click("link", "Members")
     check_snapshot_download(browser, cluster)
-    # The token is only in memory.
-    equal(browser.run("return [localStorage.length, sessionStorage.length, document.cookie]"),
-          [0, 0, ""])
+    # The token lasts as long as the tab, and no other tab has it.
+    browser.driver.refresh()
+    browser.find("button", "Add member")
+    equal(browser.run(STORED), [0, 1, ""])
     browser.click("button", "Log out")
     browser.find("button", "Log in")
+    equal(browser.run(STORED), [0, 0, ""])
 
 
 def as_restricted_user(browser, cluster):
@@ -68,3 +72,4 @@ def session_ends(browser, cluster):
     browser.click("button", "Save")
     browser.see("Changed by\napp")
     equal(stored(node, "app/setting"), b"new")
+    equal(browser.run(STORED), [0, 0, ""])  # a service key is only in memory

@@ -2,19 +2,25 @@
 
 import { queryString } from "./bytes.js";
 import { redraw } from "./dom.js";
+import { withStorage } from "./settings.js";
 import { sleep } from "./tasks.js";
 
 const WRITE_ATTEMPTS = 4;
 const SILENCE_MS = 10_000;
-let token = null;
 let finishLogin;
 
 /** From the address, as in /ui/?keyspace=events. Null selects that of the port. */
 export const keyspace = new URLSearchParams(location.search).get("keyspace");
 const API = `../api/v1${keyspace ? `/keyspaces/${encodeURIComponent(keyspace)}` : ""}`;
 
+// A session token lasts as long as the tab. Each keyspace and each path of a proxy has its own.
+const TOKEN_NAME = `kvstore.token ${apiUrl("")}`;
+const inTab = (use) => withStorage(use, "sessionStorage");
+const forgetToken = () => inTab((storage) => storage.removeItem(TOKEN_NAME));
+let token = inTab((storage) => storage.getItem(TOKEN_NAME));
+
 /** `pending` is a promise while the user must log in. `hasToken` stays true after expiry. */
-export const login = { pending: null, hasToken: false };
+export const login = { pending: null, hasToken: Boolean(token) };
 
 /** Has the fields of the API's error document. The code "offline" means no response. */
 export class ApiError extends Error {
@@ -65,7 +71,10 @@ export async function send(method, path, options = {}) {
       return await exchange(method, path, options, bearer);
     } catch (error) {
       if (error.status !== 401) throw error;
-      if (bearer === token) login.pending ??= new Promise((resolve) => (finishLogin = resolve));
+      if (bearer === token) {
+        forgetToken();
+        login.pending ??= new Promise((resolve) => (finishLogin = resolve));
+      }
       redraw();
       if (method !== "GET") throw error;
     }
@@ -120,11 +129,25 @@ export async function* readLines(path, query, signal) {
 export async function logIn({ user, password, serviceKey }) {
   if (serviceKey) {
     await exchange("GET", "/auth", {}, serviceKey);
-    token = serviceKey;
+    token = serviceKey; // it may never expire, so it stays out of the browser's storage
   } else {
     const response = await exchange("POST", "/auth/login", { json: { user, password } });
     token = (await response.json()).token;
+    inTab((storage) => storage.setItem(TOKEN_NAME, token));
   }
   Object.assign(login, { pending: null, hasToken: true });
   finishLogin();
+}
+
+export function logOut() {
+  forgetToken();
+  location.reload();
+}
+
+/** Returns the text of one of the console's own files. */
+export async function ownFile(name) {
+  const response = await fetch(name).catch(() => null);
+  if (!response) throw offline();
+  if (!response.ok) throw new Error(`${name}: HTTP ${response.status}`);
+  return response.text();
 }

@@ -12,9 +12,15 @@ export function toArray(bytes) {
   return array;
 }
 
-export function fromText(text) {
-  return Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join("");
+export function fromArray(array) {
+  let bytes = "";
+  for (let i = 0; i < array.length; i += 8192) {
+    bytes += String.fromCharCode(...array.subarray(i, i + 8192));
+  }
+  return bytes;
 }
+
+export const fromText = (text) => fromArray(new TextEncoder().encode(text));
 
 /** Returns null if the bytes are not UTF-8. */
 export function toText(bytes) {

@@ -6,11 +6,13 @@ const SVG = "http://www.w3.org/2000/svg";
 // These can make a text read as another one, so they appear as escapes.
 const REORDERING = /[\u202a-\u202e\u2066-\u2069]/g;
 const drawn = new WeakMap(); // DOM node -> {id, node} that it shows
+const onRemoval = new Map(); // element -> its `removed`
 let root, rootView, scheduled, created;
 
 /**
  * Describes an element, as in h("a.button", {href}, "Open"). The attributes are optional.
- * `key` identifies an item of a list. `created` is called with the new element.
+ * `key` identifies an item of a list. `created` is called with the new element, and `removed`
+ * when it has left the document.
  * An event handler ("onclick") is followed by a redraw.
  * Children are elements, strings, numbers or arrays. null, undefined, false and "" are skipped.
  */
@@ -36,6 +38,9 @@ export function redraw() {
     scheduled = false;
     created = [];
     updateChildren(root, [rootView()]);
+    for (const [element, removed] of onRemoval) {
+      if (!element.isConnected && onRemoval.delete(element)) removed();
+    }
     for (const callback of created) callback();
   });
 }
@@ -60,7 +65,7 @@ function updateChildren(parent, children) {
   for (const element of [...parent.childNodes]) {
     const id = drawn.get(element)?.id;
     if (nodes.has(id)) kept.set(id, element);
-    else if (id) element.remove(); // a child without an id belongs to a chart
+    else if (id) element.remove(); // a child without an id belongs to a library
   }
   let next = parent.firstChild;
   for (const [id, node] of nodes) {
@@ -77,6 +82,7 @@ function create({ tag, attributes }) {
   const isSvg = tag === "svg" || tag === "path";
   const element = isSvg ? document.createElementNS(SVG, tag) : document.createElement(tag);
   if (attributes.created) created.push(() => attributes.created(element));
+  if (attributes.removed) onRemoval.set(element, attributes.removed);
   return element;
 }
 
@@ -94,7 +100,7 @@ function update(element, node, old) {
 }
 
 function setAttribute(element, name, value) {
-  if (name === "key" || name === "created") return;
+  if (name === "key" || name === "created" || name === "removed") return;
   if (name.startsWith("on")) {
     element[name] = (event) => {
       value?.(event);

@@ -11,8 +11,15 @@ const END = "\u0100"; // sorts after every byte string
 /** `status` is the last response. `error` is set while it is out of date. */
 export const cluster = { status: null, error: null, mirror: null };
 
-/** `permissions` is null if the user may do everything, or if they are not known yet. */
-export const user = { name: null, permissions: null, capabilities: [] };
+let onUserKnown;
+
+/** `permissions` is null if the user may do everything, or until the promise `known` resolves. */
+export const user = { name: null, permissions: null, capabilities: [], auth: "", known: null };
+
+export function forgetUser() {
+  user.permissions = null;
+  if (!onUserKnown) user.known = new Promise((resolve) => (onUserKnown = resolve));
+}
 
 export async function refreshCluster(signal) {
   try {
@@ -24,7 +31,7 @@ export async function refreshCluster(signal) {
   redraw();
 }
 
-function toPermission(json) {
+export function toPermission(json) {
   const [key, prefix, start, end] =
     ["key", "prefix", "start", "end"].map((name) => bytesField(json, name));
   const from = key ?? prefix ?? start ?? "";
@@ -41,9 +48,13 @@ export async function refreshUser(signal) {
   user.name = name;
   user.permissions = limited ? permissions.sort((a, b) => (a.from < b.from ? -1 : 1)) : null;
   user.capabilities = records.flatMap((role) => role.capabilities);
+  user.auth = state;
+  onUserKnown?.();
+  onUserKnown = null;
 }
 
 export function startSession() {
+  forgetUser();
   repeat(null, 2000, refreshCluster);
   repeat(null, 15_000, refreshUser);
   repeat(null, 2000, async (signal) => {

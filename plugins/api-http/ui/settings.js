@@ -12,9 +12,9 @@ export let t;
 export let theme;
 
 // The browser may forbid storage. A choice then lasts until the page is closed.
-function withStorage(use) {
+export function withStorage(use, kind = "localStorage") {
   try {
-    return use(localStorage);
+    return use(window[kind]);
   } catch {
     return null;
   }

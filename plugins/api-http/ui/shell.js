@@ -1,6 +1,6 @@
 // The header that all pages share.
 
-import { keyspace, login } from "./api.js";
+import { keyspace, login, logOut } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { duration, size } from "./format.js";
@@ -11,7 +11,7 @@ import { cluster, user } from "./session.js";
 import { choose, setting, t, theme } from "./settings.js";
 import { badge, button, checkbox, errorNotice, iconButton, notice } from "./widgets.js";
 
-export const SECTIONS = ["overview", "keys", "watch", "leases", "members"];
+export const SECTIONS = ["overview", "keys", "watch", "leases", "members", "access"];
 const MIRROR_SILENCE_MS = 5000;
 const LAG_MS_MAX = 60_000;
 
@@ -34,8 +34,7 @@ function tools() {
   const isDark = theme === "dark";
   return h("div.tools",
     !login.pending && user.name && h("span.user", { title: t.user }, user.name),
-    // The token exists only in memory, so loading the page again discards it.
-    !login.pending && login.hasToken && iconButton(t.logOut, "exit", () => location.reload()),
+    !login.pending && login.hasToken && iconButton(t.logOut, "exit", logOut),
     button(other[1], () => choose("language", other[0]), { class: "quiet", lang: other[0] }),
     iconButton(isDark ? t.lightTheme : t.darkTheme, "theme",
       () => choose("theme", isDark ? "light" : "dark")),

@@ -76,6 +76,12 @@ export function remove(item) {
   return write("DELETE", pathOf(item.key), { headers: condition(item) });
 }
 
+/** Returns a page of a key's changes, newest first. */
+export async function readHistory(query, signal) {
+  const page = await get("/history", { consistency: "linearizable", ...query }, { signal });
+  return { ...page, events: page.events.map(toItem) };
+}
+
 /** Returns the oldest revision that this node can still read. */
 export async function oldestRevision(signal) {
   return Math.max(1, (await get("/cluster/status", {}, { signal })).compacted_revision);

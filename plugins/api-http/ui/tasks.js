@@ -42,8 +42,8 @@ export function repeat(signal, pauseMs, step) {
 
 /** Returns the state of something that the user starts. run() is ignored while it is busy. */
 export function action() {
-  const state = { busy: false, error: null };
-  state.run = async (work) => {
+  const state = { busy: false, error: null, run };
+  async function run(work) {
     if (state.busy) return;
     Object.assign(state, { busy: true, error: null });
     redraw();
@@ -54,6 +54,6 @@ export function action() {
     }
     state.busy = false;
     redraw();
-  };
+  }
   return state;
 }

@@ -145,3 +145,9 @@ export function readableRanges(page) {
 export function saveFile(href, name = "") {
   Object.assign(document.createElement("a"), { href, download: name }).click();
 }
+
+export function saveBlob(blob, name) {
+  const url = URL.createObjectURL(blob);
+  saveFile(url, name);
+  setTimeout(() => URL.revokeObjectURL(url), 60_000);
+}

@@ -1,8 +1,8 @@
 // The form that replaces the page while the server requires a user.
 
 import {
-  action, button, errorNotice, field, focus, form, h, input, logIn, login, notice, refreshUser,
-  segments, t, user,
+  action, button, errorNotice, field, focus, forgetUser, form, h, input, logIn, login, notice,
+  refreshUser, segments, t,
 } from "./shared.js";
 
 const entry = { user: "", password: "", serviceKey: "" };
@@ -11,9 +11,9 @@ let method = "password";
 
 async function submit() {
   const { user: name, password, serviceKey } = entry;
+  forgetUser();
   await logIn(method === "password" ? { user: name, password } : { serviceKey: serviceKey.trim() });
   Object.assign(entry, { password: "", serviceKey: "" });
-  user.permissions = null;
   await refreshUser();
 }
 
@@ -41,5 +41,5 @@ export function loginView(hasEdits) {
       fields(),
       errorNotice(task.error),
       button(t.logIn, null, { class: "primary", busy: task.busy }),
-      h("p.muted", t.tokenInMemory)));
+      h("p.muted", method === "password" ? t.tokenInTab : t.tokenInMemory)));
 }
