@@ -6,7 +6,8 @@ from urllib.parse import quote
 
 from selenium.webdriver import Keys
 
-from console import audit, check_quiet, console, ok, put, see_links, stored, three_nodes, url_of
+from console import (HOSTILE, audit, check_quiet, confirm, console, ok, put, see_links, stored,
+                     three_nodes, url_of)
 from harness import MIB, equal
 
 VALUE = ("region", "Value")
@@ -16,7 +17,8 @@ BIG_NUMBER = 2 ** 63 - 1  # JavaScript rounds it
 def test_values_conflicts_and_history():
     with three_nodes() as cluster, console(url_of(cluster[1])) as browser:
         for check in (create_and_delete, two_users, conflict_choices, rename_after_conflict,
-                      expiry_in_conflict, expiry_is_kept, exact_values, odd_names, history):
+                      expiry_in_conflict, expiry_is_kept, exact_values, code, odd_names, history,
+                      long_history):
             check(browser, cluster[0])
 
 
@@ -208,6 +210,50 @@ def exact_values(browser, node):
     assert browser.download()[1] == large
 
 
+def code(browser, node):
+    def see_parts(selector, texts):
+        browser.wait(f"{selector} to be {texts}", lambda: texts == browser.run(
+            "return [...document.querySelectorAll(arguments[0])].map((part) => part.innerText)"
+            ".filter(Boolean)", selector))
+
+    put(node, "yaml", f"# {HOSTILE}\nroutes:\n  - path: '/cart'".encode())
+    browser.go("#/key/yaml")
+    see_parts(".code .tok-propertyName", ["routes", "path"])
+    browser.click("button", "Edit")
+    see_parts(".editor .tok-comment", ["# " + HOSTILE])
+    see_parts(".cm-gutterElement", ["1", "2", "3"])
+    audit(browser, "editor")
+    browser.press("a", holding=Keys.CONTROL)
+    browser.press("[gk]", Keys.ENTER, "n=/e?")  # neither shortcuts nor JSON
+    save(browser)
+    equal(stored(node, "yaml"), b"[gk]\nn=/e?")
+
+    put(node, "checked", "{}")
+    edit(browser, "checked", '{"a": 1,}')
+    see_parts(".editor .tok-number", ["1"])
+    browser.click("button", "Save")
+    browser.find("dialog", "Not valid JSON")
+    confirm(browser, "Cancel")
+    browser.fill("Value", HOSTILE)
+    browser.press(Keys.ENTER, holding=Keys.CONTROL)
+    browser.find("dialog", "Not valid JSON")
+    audit(browser, "broken-json")
+    equal(stored(node, "checked"), b"{}")
+    save(browser, "Save anyway")
+    equal(stored(node, "checked").decode(), HOSTILE)
+
+    # The editor draws only the visible lines, but saves all.  Deep nesting gets no colours.
+    for value in ("a: \u202e\t\n" * 300, "a: " + "[" * 20_000):
+        put(node, "long", value.encode())
+        browser.go("#/keys")
+        browser.go("#/key/long")
+        browser.click("button", "Edit")
+        equal(browser.run("return !document.querySelector('[data-language]')"), "[" in value)
+        browser.press(" ")
+        save(browser)
+        equal(stored(node, "long").decode(), " " + value)
+
+
 def odd_names(browser, node):
     names = {b" %2f?#&+=": r"\x20%2f?#&+=", b"a\x00\n": r"a\x00\x0a", "键".encode(): "键",
              b"\xff\xfe": r"\xff\xfe", "a  b\xa0c".encode(): r"a\x20 b\xc2\xa0c"}
@@ -280,3 +326,20 @@ def history(browser, node):
     browser.click("link", "History")
     browser.see(f"Changes before revision {deleted + 1} are compacted")
     equal(len(browser.names("button", ("list", "History"))), 2)
+
+
+def long_history(browser, node):
+    """The history has several pages.  After a compaction, the current version keeps its time."""
+    last = [put(node, "busy", str(number)) for number in range(501)][-1]
+    browser.go("#/history/busy")
+    browser.see("These are the newest 500 changes.")
+    equal([int(line.split()[1]) for line in browser.text(("list", "History")).splitlines()
+           if line.startswith("Revision")], list(range(last, last - 500, -1)))
+    browser.go("#/key/busy")
+    changed = browser.wait("the time", lambda: browser.text(("time", None)))
+    ok(node, "POST", "/admin/compact", {"revision": put(node, "later", "")})
+    browser.click("link", "History")
+    browser.see("are compacted")
+    browser.see(changed, ("list", "History"))
+    browser.click("link", "Value")
+    browser.see("Changed\n" + changed)

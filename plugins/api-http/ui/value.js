@@ -1,13 +1,13 @@
-// Displays values as text, JSON or hex, and the differences between two values.
+// Displays values as text, JSON, YAML or hex, and the differences between two values.
 
 import { toHex, toText } from "./bytes.js";
+import { coloured } from "./code.js";
 import { diff } from "./diff.js";
 import { h } from "./dom.js";
 import { size } from "./format.js";
 import { t } from "./settings.js";
 
 const HEX_BYTES_MAX = 65_536;
-const COLOURED_CHARACTERS_MAX = 100_000;
 const DIFF_LINES_MAX = 2000;
 const SUMMARY_CHARACTERS_MAX = 80;
 const CONTEXT_LINES = 3;
@@ -40,11 +40,10 @@ export function indentJson(text) {
   }).join("");
 }
 
-function colourJson(text) {
-  if (text.length > COLOURED_CHARACTERS_MAX) return text;
-  const parts = text.split(/("(?:[^"\\]|\\.)*":?|[\w.+-]+)/);
-  const kind = (token) => (token.endsWith(":") ? "name" : token[0] === '"' ? "string" : "literal");
-  return parts.map((part, index) => (index % 2 ? h(`span.json-${kind(part)}`, part) : part));
+/** Judges by the first line that is not a comment. */
+export function looksLikeYaml(text) {
+  const first = text.slice(0, 4096).split("\n").find((line) => /^\s*[^#\s]/.test(line));
+  return /^(---|-|[\p{L}\w"'./-]+:)(\s|$)/u.test(first ?? "");
 }
 
 const rowsOf = (bytes) => bytes.match(/[^]{1,16}/g) ?? [];
@@ -61,7 +60,8 @@ function hexDump(bytes) {
 export function formatsOf(bytes) {
   const text = readableText(bytes);
   if (text === null) return ["hex"];
-  return isJson(text) ? ["json", "text", "hex"] : ["text", "hex"];
+  if (isJson(text)) return ["json", "text", "hex"];
+  return looksLikeYaml(text) ? ["yaml", "text", "hex"] : ["text", "hex"];
 }
 
 const block = (label, kind, content) =>
@@ -70,7 +70,8 @@ const block = (label, kind, content) =>
 export function valueView(bytes, format) {
   if (bytes === "") return h("p.note", t.emptyValue);
   if (format === "text") return block(t.value, null, toText(bytes));
-  if (format === "json") return block(t.value, null, colourJson(indentJson(toText(bytes))));
+  if (format === "json") return block(t.value, null, coloured(indentJson(toText(bytes)), format));
+  if (format === "yaml") return block(t.value, null, coloured(toText(bytes), format));
   return [block(t.value, "hex", hexDump(bytes)),
     bytes.length > HEX_BYTES_MAX && h("p.note", t.firstBytes(size(HEX_BYTES_MAX)))];
 }

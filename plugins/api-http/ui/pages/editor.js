@@ -1,13 +1,14 @@
 // Edits a value. A save succeeds only if the key is unchanged. Otherwise the user sees both edits.
 
+import { codeEditor } from "../code.js";
 import { hasConflictMarkers, merge } from "../diff.js";
 import {
-  action, bind, button, cached, confirmDiscard, diffView, errorNotice, expiry, field, focus, form,
-  fromHex, fromText, h, hexLines, indentJson, input, isJson, notice, number, parseName, put, read,
-  readableText, segments, select, showName, t, toast,
+  action, button, cached, confirmDiscard, diffView, errorNotice, expiry, field, focus, form,
+  fromHex, fromText, h, hexLines, indentJson, input, isJson, looksLikeYaml, notice, number,
+  openDialog, parseName, put, read, readableText, segments, select, showName, t, toast,
 } from "./shared.js";
 
-// A text area turns every line break into \n. A "codec" converts between it and the bytes.
+// The editor turns every line break into \n. A "codec" converts between it and the bytes.
 // `decode` returns null if the text cannot represent the bytes, and `encode` if it is invalid.
 const textCodec = (lineBreak) => ({
   format: "text",
@@ -35,6 +36,26 @@ function expiryFields(item) {
 
 const hasExpiryOf = (draft, item) =>
   Object.entries(expiryFields(item)).every(([name, value]) => draft[name] === value);
+
+// A bracket also begins a section of an INI file, or an IPv6 address.
+function formatOf({ codec, key, name, text, wasJson }) {
+  if (codec === HEX) return "hex";
+  if (/\.ya?ml$/i.test(key ?? name)) return "yaml";
+  const beginsAsJson = /^\s*(\{|\[\s*([[{"]|-?[\d.]+\s*[,\]]))/.test(text);
+  if (wasJson || beginsAsJson || /\.json$/i.test(key ?? name)) return "json";
+  return looksLikeYaml(text) ? "yaml" : "text";
+}
+
+function jsonError(text) {
+  try {
+    JSON.parse(text);
+    return null;
+  } catch (error) {
+    return error.message;
+  }
+}
+
+const syntaxError = (draft) => formatOf(draft) === "json" && draft.jsonError(draft.text);
 
 function bytesOf(draft) {
   const bytes = draft.codec.encode(draft.text);
@@ -122,9 +143,8 @@ function formView(draft, task, save, cancel) {
       segments(t.editAs, { text: t.text, hex: t.hex }, draft.codec.format,
         (format) => task.run(() => changeFormat(draft, format))),
       json ? button(t.indent, () => (draft.text = indentJson(draft.text)), { class: "quiet" })
-        : /^\s*\{/.test(draft.text) && h("span.warn", { role: "status" }, t.invalidJson)),
-    h("textarea.code", { ...bind(draft, "text"), "aria-label": t.value, spellcheck: "false",
-      readonly: task.busy, created: !isNew && focus }),
+        : syntaxError(draft) && h("span.warn", { role: "status" }, t.invalidJson)),
+    draft.codeView({ text: draft.text, format: formatOf(draft), readOnly: task.busy }),
     h("div.card-foot", expiryView(draft), h("div.actions",
       button(t.cancel, cancel, { busy: task.busy }),
       button(t.save, null, { class: "primary", busy: task.busy, title: "Ctrl+Enter" }))));
@@ -138,7 +158,9 @@ export function editor({ key, prefix, base, close }) {
   const codec = codecFor(valueOf(base));
   const name = key ? null : showName(prefix);
   const text = codec.decode(valueOf(base));
-  const draft = { base, codec, name, text, isJson: cached(isJson), ...expiryFields(base) };
+  const draft = { base, codec, key, name, text, ...expiryFields(base), wasJson: isJson(text),
+    isJson: cached(isJson), jsonError: cached(jsonError),
+    codeView: codeEditor((text) => (draft.text = text), Boolean(key)) };
   const task = action();
   let isClosed = false;
 
@@ -153,6 +175,12 @@ export function editor({ key, prefix, base, close }) {
     const target = key ?? parseName(draft.name);
     if (await store(draft, target)) await finish(target);
   });
+  function checkAndSave() {
+    const error = syntaxError(draft);
+    if (!error || task.busy || (draft.merged && hasConflictMarkers(draft.text))) return save();
+    const body = () => [h("p", t.invalidJsonBody), h("code", error)];
+    openDialog({ title: t.invalidJson, body, confirm: t.saveAnyway, danger: true, run: save });
+  }
   const conflictOf = cached((conflict) => conflictView(draft, {
     back: () => (draft.conflict = null),
     theirs: () => finish(conflict.key),
@@ -167,7 +195,7 @@ export function editor({ key, prefix, base, close }) {
   const view = (current) => (draft.conflict ? conflictOf(draft.conflict) : [
     errorNotice(task.error) ??
       (draft.merged && notice("info", hasConflictMarkers(draft.text) ? t.markersRemain : t.merged)),
-    formView(draft, task, save, cancel),
+    formView(draft, task, checkAndSave, cancel),
     !task.busy && isOutdated(current) && notice("warn", t.changedMeanwhile),
   ]);
   return { view, isDirty };

@@ -3,37 +3,40 @@
 import { download, keyHead } from "./key.js";
 import {
   action, author, badge, button, cached, changeSummary, dateTime, diffView, empty, errorNotice,
-  expiryOf, formatsOf, h, loading, mayKey, number, oldestRevision, openDialog, put, read, readBlob,
+  expiryOf, formatsOf, h, loading, mayKey, number, openDialog, put, read, readBlob, readHistory,
   segments, showName, t, toast, valueView, watch,
 } from "./shared.js";
 
 const VERSIONS_MAX = 500;
 const KEPT_VALUE_BYTES_MAX = 16_384;
 
-/** Collects the changes of a key, newest first. Larger values are read when they are shown. */
+// Larger values are read when they are shown.
+function toVersion(change) {
+  const isKept = change.size <= KEPT_VALUE_BYTES_MAX || change.value === null;
+  return { ...change, value: isKept ? change.value : undefined };
+}
+
+/** Collects the changes of a key, newest first. `versions` is null until they have been read. */
 function liveHistory(key, signal) {
-  const state = { versions: [], current: undefined, oldest: 1, target: Infinity };
-  function add(change) {
-    if (change.revision === state.versions[0]?.revision) state.versions.shift();
-    const isKept = change.size <= KEPT_VALUE_BYTES_MAX || change.value === null;
-    const value = isKept ? change.value : undefined;
+  const state = { versions: null, oldest: 1 };
+  function add(version) {
     const before = state.versions[0]?.value;
-    const summary = before && value && changeSummary(before, value);
-    state.versions.unshift({ ...change, value, summary });
+    const summary = before && version.value && changeSummary(before, version.value);
+    state.versions.unshift({ ...version, summary });
     state.versions.length = Math.min(state.versions.length, VERSIONS_MAX);
-    if (change.revision >= state.target) state.current = change.type === "put" ? change : null;
   }
   async function start(signal) {
-    const oldest = await oldestRevision(signal);
-    const { item, revision } = await read(key, null, signal);
-    const first = oldest > 1 && (await read(key, oldest, signal)).item;
-    Object.assign(state,
-      { versions: [], current: item, oldest, target: item?.mod_revision ?? revision });
-    if (first) add({ ...first, type: "put", revision: first.mod_revision });
-    return oldest;
+    let page = await readHistory({ key }, signal);
+    const [revision, found] = [page.revision, page.events.map(toVersion)];
+    while (page.more && found.length < VERSIONS_MAX) {
+      page = await readHistory({ key, cursor: page.cursor }, signal);
+      found.push(...page.events.map(toVersion));
+    }
+    Object.assign(state, { versions: [], oldest: page.oldest_revision });
+    found.reverse().forEach(add);
+    return revision + 1;
   }
-  state.watch = watch(signal, { key }, start, add);
-  state.isComplete = () => (state.watch.revision ?? -1) >= state.target;
+  state.watch = watch(signal, { key }, start, (change) => add(toVersion(change)));
   state.readableAt = (version) => Math.max(version.revision, state.oldest);
   return state;
 }
@@ -113,7 +116,7 @@ export function historyPage({ subject: key, query, signal }) {
     const { versions: [version, previous] = [], error } = withValues(selected, before);
     // The version to restore after a delete is the one before it.
     const source = selected.type === "put" ? version : previous;
-    const isCurrent = source && source.revision === state.current?.mod_revision;
+    const isCurrent = source && source.revision === state.versions[0].revision;
     const run = (work) => () => task.run(work);
     return h("section.card", { "aria-label": t.revisionNamed(number(selected.revision)) },
       h("div.card-head",
@@ -129,7 +132,7 @@ export function historyPage({ subject: key, query, signal }) {
 
   function body() {
     const { versions } = state;
-    if (!state.isComplete()) return errorNotice(state.watch.error) ?? h("div.card", loading());
+    if (!versions) return errorNotice(state.watch.error) ?? h("div.card", loading());
     if (versions.length === 0) {
       return h("div.card", empty("restore", t.noHistory, h("p", t.noHistoryBody)));
     }

@@ -1,11 +1,12 @@
 // The value of one key, and the page for a new key.
 
+import { countdown } from "../ttl.js";
 import { editor } from "./editor.js";
 import {
-  action, author, breadcrumbs, button, cached, dateTime, empty, errorNotice, expiry, facts,
-  formatsOf, go, h, icon, iconButton, link, loading, mayKey, number, oldestRevision, openDialog,
-  pageHead, parentOf, read, readBlob, redraw, remove, saveFile, segments, showName, size, t, toast,
-  toText, valueView, watch,
+  action, author, breadcrumbs, button, cached, dateTime, empty, errorNotice, facts, formatsOf, go,
+  h, icon, iconButton, link, loading, mayKey, number, openDialog, pageHead, parentOf, read,
+  readBlob, readHistory, redraw, remove, saveBlob, segments, showName, size, t, toast, toText,
+  valueView, watch,
 } from "./shared.js";
 
 /** The heading and the tabs of the pages "key" and "history". */
@@ -22,9 +23,8 @@ export function keyHead(key, current, ...actions) {
 }
 
 export async function download(item, revision) {
-  const url = URL.createObjectURL(await readBlob(item, revision));
-  saveFile(url, toText(item.key.slice(parentOf(item.key).length)) ?? "value");
-  setTimeout(() => URL.revokeObjectURL(url), 60_000);
+  const name = toText(item.key.slice(parentOf(item.key).length)) ?? "value";
+  saveBlob(await readBlob(item, revision), name);
 }
 
 function askToDelete(item) {
@@ -45,10 +45,14 @@ function liveKey(key, signal) {
     if (revision >= state.revision) Object.assign(state, { item, revision });
     redraw();
   };
-  // The watch begins with the last change, because only a change has the time and the user.
+  // Only a change has the time and the user.
   async function start(signal) {
-    const [oldest] = await Promise.all([oldestRevision(signal), state.load(signal)]);
-    return state.item?.mod_revision >= oldest ? state.item.mod_revision : state.revision + 1;
+    await state.load(signal);
+    const { item, revision } = state;
+    if (item) {
+      [state.origin] = (await readHistory({ key, limit: 1, keys_only: true }, signal)).events;
+    }
+    return revision + 1;
   }
   state.watch = watch(signal, { key }, start, (change) => {
     state.origin = change;
@@ -59,7 +63,7 @@ function liveKey(key, signal) {
   return state;
 }
 
-function factsView({ item, origin }) {
+function factsView({ item, origin }, expiry) {
   const change = origin?.revision === item.mod_revision ? origin : {};
   return h("div.card", facts([
     [t.changed, change.time_ms ? h("time", dateTime(change.time_ms)) : "–"],
@@ -80,6 +84,7 @@ function missingView(key, create) {
 
 export function keyPage({ subject: key, signal }) {
   const state = liveKey(key, signal);
+  const expiry = countdown(() => (state.item ? [state.item] : []), signal);
   const downloading = action();
   const [formatsFor, viewOf] = [cached(formatsOf), cached(valueView)];
   let editing = null;
@@ -116,7 +121,7 @@ export function keyPage({ subject: key, signal }) {
           button(t.delete, () => askToDelete(item), { class: "danger", symbol: "trash" })]),
       errorNotice(downloading.error ?? (item === undefined || !error?.retryable ? error : null)),
       item === undefined && !error && h("div.card", loading()),
-      item && factsView(state),
+      item && factsView(state, expiry),
       editing ? editing.view(item)
         : [item && h("div.card", valueCard(item)), item === null && missingView(key, edit)],
     ];
