@@ -11,7 +11,7 @@ from harness import equal
 
 def test_lists_watches_and_leases():
     with three_nodes() as cluster, console(url_of(cluster[1])) as browser:
-        for check in (levels, watch, leases, many_keys, search, delete_below_a_prefix):
+        for check in (levels, watch, leases, many_keys, usage, search, delete_below_a_prefix):
             check(browser, cluster[0])
 
 
@@ -106,6 +106,16 @@ def many_keys(browser, node):
     see_page(2)
     browser.click("button", "Previous")
     see_page(1)
+
+
+def usage(browser, node):
+    browser.go("#/usage")
+    browser.see("only the first 100,000 keys")
+    browser.click("button", "Continue")
+    browser.see("100,001", ("table", "Largest prefixes"))
+    browser.gone("button", "Continue")
+    largest = browser.names("link", ("table", "Largest keys"))
+    equal((len(largest), largest[0]), (20, "long/" + "n" * 300))
 
 
 def search(browser, node):
