@@ -2,12 +2,13 @@
 
 Method: kills and starts real nodes.  Compares the pages with the API.
 """
+import contextlib
 import json
 import shutil
 import subprocess
 import time
 
-from console import audit, check_quiet, console, put, see_links, three_nodes, url_of
+from console import HOSTILE, audit, check_quiet, confirm, console, put, see_links, three_nodes, url_of
 from harness import BUILD, TIMEOUT, equal
 
 HEALTHY = "The cluster is healthy"
@@ -18,8 +19,8 @@ def test_members_and_failures():
     with three_nodes() as cluster:
         node = cluster.followers()[0]
         with console(url_of(node)) as browser:
-            for check in (overview, leader_is_killed, own_node_is_killed, full_disk, members,
-                          maintenance):
+            for check in (overview, charts, leader_is_killed, runbook, own_node_is_killed,
+                          full_disk, members, maintenance):
                 check(browser, cluster, node)
 
 
@@ -48,6 +49,18 @@ def overview(browser, cluster, node):
     audit(browser, "overview")
 
 
+def charts(browser, cluster, node):
+    other = next(other for other in cluster.nodes if other is not node)
+    with contextlib.closing(other.connect(other.http_port)) as connection:
+        connection.request("GET", "/api/v1/watch")
+        for choice, watches in ((other.name, 1), (node.name, 0), ("Whole cluster", 1)):
+            browser.choose("Activity of", choice)
+            browser.see(f"Open\n{watches}\n", ("region", "Watches"))
+    members = [{"series": {"watches": [value] * 720, "put_p99_ms": [value] * 720}} for value in (2, 3, None)]
+    equal(browser.run("return import('./stats.js').then((m) => m.combine(arguments[0], 5000).series)", members),
+          {"watches": [5], "put_p99_ms": [3]})
+
+
 def leader_is_killed(browser, cluster, node):
     while (leader := cluster.leader()) is node:
         node.http("POST", "/api/v1/cluster/leader", {"node_id": cluster.followers()[0].name})
@@ -58,8 +71,36 @@ def leader_is_killed(browser, cluster, node):
     see_member(browser, leader.name, "No response")
     see_member(browser, cluster.leader().name, "Leader")
     audit(browser, "overview-degraded")
+    browser.see(f"The charts lack the current figures of {leader.name}.")
+    browser.see(f"{cluster.leader().name} is the elected leader", ("table", "Recent events"))
+    browser.run("(onresize = () => scrollTo(0, document.body.scrollHeight))()")
+    audit(browser, "events")
+    browser.run("onresize = null")
+    browser.find("link", "Open Members")
+    browser.click("link", "What to do")
+    browser.find("heading", "Runbook: KvstorePeerDown")
+    browser.click("link", "remove it")
+    browser.see("kvstore-client member remove")
+    audit(browser, "runbook")
+    browser.click("link", "Overview")
     leader.restart()
     browser.find("heading", HEALTHY)
+
+
+def runbook(browser, cluster, node):
+    """Every remedy leads to a section."""
+    sections = browser.run("""return (async () => {
+        const [{ problemsOf }, { t }] = [await import("./health.js"), await import("./settings.js")];
+        const checks = Object.fromEntries(Object.keys(t.states)
+            .filter((kind) => kind === "space" || !t.causes[kind]).map((kind) => [kind, {}]));
+        return [{ health: { checks } }, { role: "pending" }, { state: "reverted" }, { state: "snapshot" }]
+            .flatMap(problemsOf).map(({ section }) => section) })()""")
+    assert "space" in sections and "kvstorepeerlags" in sections, sections
+    for section in sections:
+        browser.go("#/help/" + section)
+        browser.see("Do:", ("article", None))
+    browser.go("#/help/" + HOSTILE)
+    browser.see("The runbook has no such section.")
 
 
 def own_node_is_killed(browser, cluster, node):
@@ -102,28 +143,24 @@ def members(browser, cluster, node):
     def role_of(name):
         return {member["node_id"]: member["role"] for member in node.status()["members"]}.get(name)
 
-    def confirm(button):
-        browser.click("button", button, ("dialog", None))
-        browser.gone("dialog")
-
     new = cluster.add_node(admit=False)
     browser.click("link", "Members")
     browser.click("button", "Add member")
     browser.fill("Name", new.name)
     browser.fill("Raft address", new.raft_address)
     browser.click("checkbox", "Add as a learner, which does not vote")
-    confirm("Add")
+    confirm(browser, "Add")
     see_member(browser, new.name, "Learner")
     equal(role_of(new.name), "learner")
     audit(browser, "members")
 
     browser.click("button", f"Promote: {new.name}")
-    confirm("Promote")
+    confirm(browser, "Promote")
     see_member(browser, new.name, "Voter")
 
     target = cluster.followers()[0]
     browser.click("button", f"Make leader: {target.name}")
-    confirm("Make leader")
+    confirm(browser, "Make leader")
     see_member(browser, target.name, "Leader")
     equal(cluster.leader().name, target.name)
 
@@ -131,7 +168,7 @@ def members(browser, cluster, node):
     browser.see("3 voters will remain. The cluster tolerates the loss of 1 voter.")
     equal(browser.call("click", "button", "Remove", None), None)
     browser.fill(f"Type {new.name} to confirm", new.name)
-    confirm("Remove")
+    confirm(browser, "Remove")
     browser.gone("button", f"Remove: {new.name}")
     equal(role_of(new.name), None)
     new.process.kill()  # a removed node may already have exited

@@ -1,4 +1,5 @@
 # Writes OUTPUT, which defines the table of embedded.hpp for the FILES below FOLDER.
+# A file outside FOLDER is named without its directory.
 set(rows "")
 foreach(name ${FILES})
   if(NOT name MATCHES "^[A-Za-z0-9._/-]+$")
@@ -6,6 +7,7 @@ foreach(name ${FILES})
   endif()
   file(READ ${FOLDER}/${name} hex HEX)
   string(REGEX REPLACE "(..)" "\\\\x\\1" escaped "${hex}")
+  string(REGEX REPLACE "^[.][.]/.*/" "" name ${name})
   string(APPEND rows "    {\"${name}\"sv, \"${escaped}\"sv},\n")
 endforeach()
 file(WRITE ${OUTPUT} "#include \"console/embedded.hpp\"

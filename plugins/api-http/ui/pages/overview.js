@@ -1,14 +1,14 @@
-// Health, key figures, members and the charts of this node.
+// Health, key figures, members, charts and recent events.
 
 import { chart } from "../chart.js";
+import { combine, refreshStats, STEP_MS } from "../stats.js";
+import { recentEvents } from "./events.js";
 import { memberTable } from "./members.js";
 import {
-  ago, assess, cluster, consoleUrl, errorNotice, facts, get, h, icon, link, list, mayPrefix,
-  measure, milliseconds, number, repeat, segments, showName, size, t, toText,
+  ago, assess, cluster, consoleUrl, facts, get, h, icon, link, list, mayPrefix, measure,
+  milliseconds, notice, number, refreshCluster, repeat, segments, select, showName, size, t, toText,
 } from "./shared.js";
 
-const HOUR_MS = 3_600_000;
-const SAMPLES_MIN = 6;
 const BACKUPS = "_kvstore/backup/";
 const BACKUP_AGE_MS_MAX = 300_000;
 const CHARTS = [
@@ -24,34 +24,18 @@ const CHARTS = [
   { id: "cpu", names: ["cpu_cores"], format: measure, least: 0.1 },
 ];
 
-const last = (values = [], length) =>
-  Array.from({ length }, (_, i) => values.at(i - length) ?? null);
-
-/** Appends the samples of a newer response. Missing samples are null. */
-function extend(stats, newer) {
-  const length = HOUR_MS / newer.step_ms;
-  const added = Math.min(length, Math.round((newer.until_ms - stats.until_ms) / newer.step_ms));
-  const series = Object.entries(newer.series).map(([name, values]) =>
-    [name, [...last(stats.series[name], length - Math.max(0, added)), ...last(values, added)]]);
-  return { ...newer, series: Object.fromEntries(series) };
-}
-
-/** On a node that has just started, the period begins with its first sample. */
-function lastPeriod(stats, periodMs) {
-  const [step_ms, until_ms] = [stats.step_ms, stats.until_ms || Date.now()];
-  const all = stats.series.term ?? [];
-  const known = all.length - all.findIndex((value) => value !== null);
-  const length = Math.min(periodMs / step_ms, Math.max(SAMPLES_MIN, known));
-  const series = Object.entries(stats.series).map(([name, values]) => [name, last(values, length)]);
-  const times = Array.from({ length }, (_, i) => until_ms - (length - 1 - i) * step_ms);
-  return { ...stats, times, series: Object.fromEntries(series) };
-}
+// The kind of a problem -> the page on which it can be mended
+const REMEDY_PAGES = { silent: "members", pending: "members", reverted: "members", space: "usage",
+  keyspaces: "keyspaces" };
 
 function problemView({ node, kind, message, section, remedy }) {
   const url = consoleUrl(cluster.status.members.find((member) => member.node_id === node) ?? {});
+  const page = REMEDY_PAGES[kind];
   return h("li", { key: `${node} ${kind}` },
     h("p", h("strong", node), " ", message),
-    h("p.muted", remedy, " ", t.seeDocs(h("code", `operations.md#${section}`)), " ",
+    h("p.muted", remedy),
+    h("p.remedies", h("a", { href: link("help", section) }, t.whatToDo),
+      page && h("a", { href: link(page) }, t.openPage(t[page])),
       url && kind !== "silent" && h("a", { href: url + location.search }, t.openConsole(node))));
 }
 
@@ -69,7 +53,7 @@ function backupView(item) {
     isOld && icon("warn"), time ? ago(time) : t.backupStarting);
 }
 
-function healthView(backups, stats) {
+function healthView(backups, keys, stats) {
   const { status } = cluster;
   const { tone, title, detail, problems } = assess();
   return h("section.card", { "aria-label": t.health },
@@ -78,43 +62,72 @@ function healthView(backups, stats) {
     facts([
       [t.leader, status.leader?.node_id ?? t.none],
       [t.term, number(status.term)],
+      [t.keys, keys == null ? "–" : h("a", { href: link("usage") }, number(keys))],
       [t.revision, number(status.revision)],
       [t.dataSize, size(status.db_bytes)],
-      [t.freeSpace, size(stats.series.disk_free_bytes?.at(-1))],
+      [t.freeSpace, size(stats?.series.disk_free_bytes?.at(-1))],
       [t.lastBackup, backups?.length === 0 ? t.noBackup : backups?.map(backupView) ?? "–"],
     ]));
 }
 
-export function overviewPage({ signal }) {
+/** Returns {view, of}. of() returns the statistics of a member. */
+function activity(signal) {
   const charts = CHARTS.map((spec) => chart(spec, signal));
-  let response = { step_ms: 5000, until_ms: 0, series: {} };
-  let minutes, stats, backups;
-  function setPeriod(value) {
-    minutes = value;
-    stats = lastPeriod(response, minutes * 60_000);
+  const chosen = { member: "", minutes: "15" };
+  let members = new Map();
+  let stats;
+  const shown = () => (chosen.member ? [chosen.member] : [...members.keys()]);
+  function update(choice) {
+    Object.assign(chosen, choice);
+    if (!members.has(chosen.member)) chosen.member = "";
+    stats = combine(shown().map((name) => members.get(name)), chosen.minutes * 60_000);
   }
-  setPeriod("15");
-
-  const statsTask = repeat(signal, 5000, async (signal) => {
-    response = extend(response, await get("/stats", { since: response.until_ms }, { signal }));
-    setPeriod(minutes);
+  update();
+  repeat(signal, STEP_MS, async (signal) => {
+    if (!cluster.status) await refreshCluster(signal);
+    const joined = cluster.status.members.filter((member) => member.role !== "pending");
+    members = new Map(await Promise.all(joined.map(async ({ node_id: name }) =>
+      [name, await refreshStats(name, signal, members.get(name))])));
+    update();
   });
+
+  function view() {
+    // Only a keyspace with its own port has statistics.
+    if (cluster.status.group && ![...members.values()].some((own) => own.sources)) return null;
+    const names = Object.fromEntries([...members.keys()].map((name) => [name, name]));
+    const missing = shown().filter((name) => members.get(name).error);
+    return [
+      h("div.section-head", h("h2", t.activity), h("div.actions",
+        select(chosen, "member", { "": t.wholeCluster, ...names },
+          { "aria-label": t.activityOf, onchange: () => update() }),
+        segments(t.period, { 5: `5 ${t.minutes}`, 15: `15 ${t.minutes}`, 60: `1 ${t.hours}` },
+          chosen.minutes, (minutes) => update({ minutes })))),
+      !cluster.error && missing.length > 0 && notice("warn", t.chartsLack(missing.join(", ")),
+        missing.map((name) => h("p.muted", members.get(name).error.message))),
+      h("div.charts", charts.map((view) => view(stats))),
+      !chosen.member && h("p.muted", t.aboutClusterCharts),
+    ];
+  }
+  return { view, of: (name) => members.get(name) };
+}
+
+export function overviewPage({ signal }) {
+  const [charts, events] = [activity(signal), recentEvents(signal)];
+  let backups, keys;
   repeat(signal, 5000, async (signal) => {
     if (!mayPrefix("read", BACKUPS)) return;
     backups = (await list({ prefix: BACKUPS, limit: 10, consistency: "stale" }, signal)).items;
+    const count = { counts: true, limit: 1, keys_only: true, consistency: "stale" };
+    if (mayPrefix("read", "")) keys = (await get("/kv", count, { signal })).total;
   });
 
   const view = () => [
-    healthView(backups, stats),
+    healthView(backups, keys, charts.of(cluster.status.node.node_id)),
     h("div.section-head", h("h2", t.members),
       h("a", { href: link("members") }, t.manageMembers)),
     h("div.card", memberTable()),
-    statsTask.error?.status !== 404 && [ // only the keyspace of the port has statistics
-      h("div.section-head", h("h2", t.activityOn(cluster.status.node.node_id)),
-        segments(t.period, { 5: `5 ${t.minutes}`, 15: `15 ${t.minutes}`, 60: `1 ${t.hours}` },
-          minutes, setPeriod)),
-      !cluster.error && errorNotice(statsTask.error),
-      h("div.charts", charts.map((view) => view(stats)))],
+    charts.view(),
+    events(cluster.status.node.node_id),
   ];
   return { title: () => t.overview, view };
 }
