@@ -6,6 +6,11 @@
 import { login } from "./api.js";
 import { confirmDiscard, dialogView, toastView } from "./dialog.js";
 import { h, mount, redraw } from "./dom.js";
+import { quotasPage } from "./pages/access/quotas.js";
+import { rolesPage } from "./pages/access/roles.js";
+import { serviceKeysPage } from "./pages/access/service_keys.js";
+import { usersPage } from "./pages/access/users.js";
+import { helpPage } from "./pages/help.js";
 import { historyPage } from "./pages/history.js";
 import { keyPage, newKeyPage } from "./pages/key.js";
 import { keysPage } from "./pages/keys.js";
@@ -14,6 +19,7 @@ import { leasesPage } from "./pages/leases.js";
 import { loginView } from "./pages/login.js";
 import { membersPage } from "./pages/members.js";
 import { overviewPage } from "./pages/overview.js";
+import { usagePage } from "./pages/usage.js";
 import { watchPage } from "./pages/watch.js";
 import { go, parseRoute } from "./routes.js";
 import { cluster, startSession } from "./session.js";
@@ -24,13 +30,19 @@ import { loading } from "./widgets.js";
 // Name in the address -> [page, section of the navigation]
 const PAGES = new Map([
   ["overview", [overviewPage, "overview"]],
+  ["help", [helpPage, "overview"]],
   ["keys", [keysPage, "keys"]],
   ["key", [keyPage, "keys"]],
   ["new", [newKeyPage, "keys"]],
   ["history", [historyPage, "keys"]],
+  ["usage", [usagePage, "keys"]],
   ["watch", [watchPage, "watch"]],
   ["leases", [leasesPage, "leases"]],
   ["members", [membersPage, "members"]],
+  ["access", [usersPage, "access"]],
+  ["roles", [rolesPage, "access"]],
+  ["service-keys", [serviceKeysPage, "access"]],
+  ["quotas", [quotasPage, "access"]],
   ["keyspaces", [keyspacesPage, "keyspaces"]],
 ]);
 
@@ -58,15 +70,14 @@ function focusPage() {
 }
 
 function onHashChange() {
-  if (location.hash === page.hash) return;
-  if (page.isDirty?.()) confirmDiscard(openPage, () => (location.hash = page.hash));
-  else openPage();
+  if (!page.isDirty?.()) openPage();
+  else if (location.hash !== page.hash) confirmDiscard(openPage, () => (location.hash = page.hash));
 }
 
 // A control declares its shortcut in data-shortcut.
 function onKeyDown(event) {
   const { key, target } = event;
-  const isTyping = target.matches("input:not([type=checkbox]), textarea, select");
+  const isTyping = target.matches("input:not([type=checkbox]), [contenteditable], select");
   if (isTyping || event.ctrlKey || event.metaKey || event.altKey || login.pending) return;
   if (setting("shortcuts") === "off" || document.querySelector("dialog")) return;
   const section = afterG && SECTIONS.find((name) => name[0] === key);
