@@ -37,7 +37,11 @@ function liveHistory(key, signal) {
     return revision + 1;
   }
   state.watch = watch(signal, { key }, start, (change) => add(toVersion(change)));
-  state.readableAt = (version) => Math.max(version.revision, state.oldest);
+  // A version's own revision may be compacted, but not the last one at which it was current.
+  state.readableAt = ({ revision }) => {
+    const next = state.versions.findLast((version) => version.revision > revision);
+    return next ? next.revision - 1 : Math.max(revision, state.oldest);
+  };
   return state;
 }
 
