@@ -1,4 +1,4 @@
-// The files of `kvstore-client list --all --format json`: one JSON object for each key.
+// The files of `kvstore-client export`: one JSON object for each key.
 // client/cli/export_lines.hpp defines the marks in the first and the last line.
 
 import { bytesField, fromText, toText } from "./bytes.js";

@@ -99,7 +99,7 @@ export function askToImport(prefix) {
     if (file) entries = await readFile(file, prefix);
   });
   const body = () => [
-    h("p", t.importBody(h("code", "kvstore-client list --all --format json"))),
+    h("p", t.importBody(h("code", "kvstore-client export"))),
     field(t.file, h("input", { type: "file", required: true, onchange })),
     errorNotice(reading.error),
     entries.length > 0 && notice("good", t.fileHas(entries.length)),
