@@ -185,6 +185,8 @@ def check_contents(node, expected):
               (lease["ttl_ms"], lease["keys"]))
     for retry in expected["retries"]:
         check_retry(node, retry)
+    for key, events in expected.get("origins", {}).items():
+        assert contains(ok(node, "GET", "/history", key=key, keys_only="true")["events"], events), key
     if "keyspaces" in expected:
         check_keyspaces(node, expected["keyspaces"])
 
