@@ -13,6 +13,13 @@
 namespace kvstore::client {
 namespace {
 
+// Another program on the port may answer everything with 200.  A proxy may remove the headers.
+bool confirms_write(const Response& response) {
+  if (!response.info.node.empty() || response.info.revision != 0) return true;
+  const auto document = parse_object(response.http.body);
+  return document && document->contains("revision");
+}
+
 constexpr size_t kServersMax = 64;
 constexpr uint64_t kPageItems = 1000;
 
@@ -147,6 +154,7 @@ Result<PutResult> Client::put(std::string_view key, const ValueSource& value,
   call.request.body = &value;
   auto response = impl_->run(call);
   if (!response) return response.error();
+  if (!confirms_write(*response)) return malformed(*response, "put result");
   return PutResult{response->info.revision, response->info};
 }
 
@@ -193,7 +201,7 @@ Result<DeleteResult> Client::del(std::string_view key, const Condition& conditio
   auto response = impl_->run(call);
   if (!response) return response.error();
   const auto document = parse_object(response->http.body);
-  if (!document) return malformed(*response, "delete result");
+  if (!document || !confirms_write(*response)) return malformed(*response, "delete result");
   return DeleteResult{get_number(*document, "deleted"), response->info};
 }
 

@@ -54,8 +54,11 @@ class HttpConnection::Session : public Poco::Net::HTTPClientSession {
     }
     clearException();
   }
-  // Waits for the next byte.
-  bool has_ended() { return peek() == std::char_traits<char>::eof(); }
+  // Waits for the next byte.  peek() cannot tell the byte 0xff from the end.
+  bool has_ended() {
+    if (buffered() == 0) refill();
+    return buffered() == 0;
+  }
 
  protected:
   int write(const char* buffer, std::streamsize length) override {

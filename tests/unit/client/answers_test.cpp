@@ -87,6 +87,12 @@ TEST_CASE("a response from a server that is not kvstore") {
   CHECK(nonsense.message.find("is it a kvstore server?") != std::string::npos);
 }
 
+TEST_CASE("the success of another program confirms no write") {
+  const Reply foreign{200, R"({"ok":true})", {{"X-Kvstore-Node", ""}}, Reply::Action::kAnswer};
+  CHECK(put_error(foreign).kind == ErrorKind::kUnknownOutcome);
+  CHECK_FALSE(Fixture(foreign).client.del("k"));
+}
+
 TEST_CASE("malformed documents never become values") {
   for (const char* body : {R"({"value":"AAAA"})", R"({"key":"k","value":"A"})", R"([1])",
                            R"({"key":5,"value":"AAAA"})", R"({"key_base64":"*","value":""})",

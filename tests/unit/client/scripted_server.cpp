@@ -150,6 +150,7 @@ class ScriptedServer::Impl {
       return;
     }
     response.setStatus(static_cast<Poco::Net::HTTPResponse::HTTPStatus>(reply.status));
+    response.set("X-Kvstore-Node", "scripted");
     for (const auto& [name, value] : reply.headers) response.set(name, value);
     if (refuse_early) response.setKeepAlive(false);
     response.setContentLength64(static_cast<int64_t>(reply.body.size()));
