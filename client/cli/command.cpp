@@ -176,7 +176,7 @@ void add_list_prefix(CLI::App& app, Options& options) {
 void add_command_line(CLI::App& app, const std::string& help) {
   const auto refuse = [](const std::vector<std::string>& words) {
     require(false, "unexpected argument '" + escape(words.front()) +
-                       "': name the key or prefix first, and put -- before a command");
+                       "': put the command last, after the name and --");
   };
   app.add_option_function<std::vector<std::string>>("COMMAND", refuse, help)->type_name("");
 }

@@ -171,7 +171,7 @@ int list_all(const Options& options, client::Client& client, Io& io) {
     progress.update(++count);
     if (options.format == Format::kJson) {
       if (!options.list.keys_only) return writer.add(item);
-      io.out << item_document(item, /*with_value=*/false).dump() << '\n';
+      print_json_line(item_document(item, /*with_value=*/false), io.out);
     } else if (options.list.keys_only) {
       io.out << escape(item.key) << '\n';
     } else if (options.command == "get") {
@@ -190,7 +190,7 @@ int list_all(const Options& options, client::Client& client, Io& io) {
 
 int run_put(const Options& options, client::Client& client, Io& io) {
   const client::Error no_value{client::ErrorKind::kInvalidArgument, "invalid_argument",
-                               "VALUE or --file is required, or a value on standard input"};
+                               "VALUE or --file is required, unless the value is piped in"};
   if (!options.has_value && io.in_is_terminal) return fail(options, io, no_value);
   std::string error;
   const auto input = options.file.empty() ? ValueInput::of(options.value)
@@ -198,6 +198,7 @@ int run_put(const Options& options, client::Client& client, Io& io) {
   if (!input) return fail_locally(options, io, error);
   // An unset shell variable must not erase the value.
   if (!options.has_value && input->source().bytes == 0) return fail(options, io, no_value);
+  if (!options.has_value && io.progress) io.err << "The value is from standard input.\n";
   // Consul's client would read the file.
   if (std::error_code ignored; options.value.starts_with('@') &&
                                std::filesystem::is_regular_file(options.value.substr(1), ignored)) {

@@ -1,5 +1,6 @@
 // lock and elect, which hold a lock while another command runs, or until they are interrupted.
 #include <cstring>
+#include <utility>
 
 #include <kvstore/client/async.hpp>
 #include <kvstore/sdk/text/base64.hpp>
@@ -52,6 +53,21 @@ void print_leader(const Options& options, const client::LockContender& leader, I
   io.out.flush();
 }
 
+// Returns a value once the holder's key is gone.
+client::Result<bool> await_deletion(client::Client& client, const client::LockContender& held) {
+  const auto page = client.list_page(client::KeyRange::of_key(held.key));
+  if (!page) return page.error();
+  if (page->items.empty() || page->items.front().create_revision != held.fencing_token) return true;
+  client::WatchOptions own;
+  own.key = held.key;
+  own.from_revision = page->info.revision + 1;
+  const auto end = client.watch(
+      own, [](const client::Change& change) { return change.kind != client::ChangeKind::kDelete; });
+  if (!end) return end.error();
+  return true;
+}
+
+// The callbacks of calls may outlive this object, so they touch only the loop.
 class Lock {
  public:
   Lock(const Options& options, Io& io, EventLoop& loop, client::AsyncClient& client)
@@ -77,8 +93,8 @@ class Lock {
   void grant() {
     const Time sent = Clock::now();
     client_.submit_then([ttl = ttl_](client::Client& c) { return c.grant_lease(ttl); },
-                        [this, sent](client::Result<client::Lease> lease) {
-                          loop_.post([this, sent, lease] {
+                        [this, &loop = loop_, sent](client::Result<client::Lease> lease) {
+                          loop.post([this, sent, lease] {
                             if (!lease) return fail_with(lease.error());
                             lease_ = lease->id;
                             on_renewed(sent, lease);
@@ -88,8 +104,8 @@ class Lock {
   }
 
   void join_lock_queue() {
-    const auto on_wait = [this](const client::LockContender& before) {
-      loop_.post([this, holder = before.value] {
+    const auto on_wait = [this, &loop = loop_](const client::LockContender& before) {
+      loop.post([this, holder = before.value] {
         if (io_.progress) io_.err << "waiting for " << escape(holder) << '\n' << std::flush;
         if (!wait_until_ && options_.wait.count() != 0) wait_until_ = Clock::now() + options_.wait;
       });
@@ -97,8 +113,8 @@ class Lock {
     const std::string value = options_.has_value ? options_.value : describe_self();
     client_.submit_then([name = options_.key, lease = lease_, value, on_wait](
                             client::Client& c) { return c.lock(name, lease, value, on_wait); },
-                        [this](client::Result<client::LockContender> held) {
-                          loop_.post([this, held] { on_acquired(held); });
+                        [this, &loop = loop_](client::Result<client::LockContender> held) {
+                          loop.post([this, held] { on_acquired(held); });
                         },
                         waiting_);
   }
@@ -107,6 +123,7 @@ class Lock {
     if (exit_code_) return;
     if (!held) return fail_with(held.error());
     wait_until_.reset();
+    watch_key(*held);
     is_leading_ = options_.command_line.empty();
     if (is_leading_) return print_leader(options_, *held, io_);
     io_.out.flush();
@@ -119,13 +136,25 @@ class Lock {
     exit_code_ = start_failure_code(error);
   }
 
+  void watch_key(const client::LockContender& held) {
+    client_.submit_then([held](client::Client& c) { return await_deletion(c, held); },
+                        [this, &loop = loop_, held](const client::Result<bool>& deleted) {
+                          loop.post([this, held, deleted] {
+                            if (deleted) return lose("its key was deleted, or its lease has ended");
+                            unwatched_ = held;
+                          });
+                        },
+                        waiting_);
+  }
+
   void renew(Time now) {
+    if (const auto held = std::exchange(unwatched_, std::nullopt)) watch_key(*held);
     renew_at_ = Time::max();
     client::CallLimits limits;
     limits.deadline = valid_until_;
     client_.submit_then([lease = lease_](client::Client& c) { return c.keep_alive(lease); },
-                        [this, now](client::Result<client::Lease> lease) {
-                          loop_.post([this, now, lease] { on_renewed(now, lease); });
+                        [this, &loop = loop_, now](client::Result<client::Lease> lease) {
+                          loop.post([this, now, lease] { on_renewed(now, lease); });
                         },
                         limits);
   }
@@ -224,6 +253,8 @@ class Lock {
   std::optional<Time> wait_until_;               // deadline for acquiring the lock
   std::optional<Time> kill_at_;                  // set once the lock is lost
   bool is_leading_ = false;                      // the lock is held without a command
+  std::optional<client::LockContender>
+      unwatched_;  // its watch failed; the next renewal restarts it
   ChildProcess child_;
   std::optional<int> exit_code_;  // set at the end
 };
@@ -233,7 +264,7 @@ int run_lock(const Options& options, client::Client&, Io& io) {
   EventLoop loop;
   client::AsyncOptions pool;
   pool.client = options.client_options();
-  pool.threads = 2;  // one waits for the lock, the other renews the lease
+  pool.threads = 2;  // one waits for the lock and watches it, the other renews the lease
   auto client = client::AsyncClient::create(pool);
   if (!client) return fail(options, io, client.error());
   return Lock(options, io, loop, *client).run();

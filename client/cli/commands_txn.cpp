@@ -15,9 +15,11 @@ namespace {
 constexpr uint64_t kDocumentBytesMax = uint64_t{8} << 20;
 
 constexpr const char* kTxnFormat =
-    R"(If all compares hold, "then" runs, and otherwise "else".  Each list is optional.
+    R"(If all compares hold, "then" runs, and otherwise "else".  One of the two is enough.
 
-{"compares": [{"key": "owner", "target": "exists", "value": false}],
+{"compares": [{"key": "owner", "target": "exists", "value": false},
+              {"key": "port", "target": "value", "text": "8080"},
+              {"key": "host", "target": "mod_revision", "op": "<", "value": 42}],
  "then": [{"op": "put", "key": "owner", "text": "me", "ttl": "30s"}],
  "else": [{"op": "get", "key": "owner"}]}
 

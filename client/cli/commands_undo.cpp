@@ -123,12 +123,15 @@ class Undo {
                       io_.out);
     } else if (planned_ == 0) {
       io_.out << "Nothing to undo since revision " << to_ << '\n';
+      if (io_.progress) io_.err << "--to needs the revision before the mistake; see 'history'.\n";
       suggest_prefix(options_, io_);
     } else if (options_.dry_run) {
       io_.out << "Dry run: " << keys << " would return to revision " << to_ << '\n';
+    } else if (conflicts != 0) {
+      io_.out << "Only " << keys << " returned to revision " << to_ << '\n';
     } else {
-      io_.out << (conflicts == 0 ? "OK " : "Only ") << keys << " returned to revision " << to_
-              << "; --to " << from_ << " reverses this\n";
+      io_.out << "OK " << keys << " returned to revision " << to_ << "; --to " << from_
+              << " reverses this while the history lasts\n";
     }
     return conflicts == 0 ? kExitDone : kExitNotFound;
   }
@@ -160,9 +163,9 @@ void add_undo_command(CLI::App& app, Options& options) {
     if (moment.until_ms > backup::unix_time_ms())
       reject("--to", text, "is in the future; a time without a zone is in UTC");
   };
-  undo.add_option_function<std::string>(
-          "--to", set_moment,
-          "A revision, a time such as 2026-03-01T12:30:00Z, or an age such as 10m")
+  undo.add_option_function<std::string>("--to", set_moment,
+                                        "The revision before the mistake, a time such as "
+                                        "2026-03-01T12:30:00Z, or an age such as 10m")
       ->required()
       ->type_name("REVISION|TIME");
   undo.add_flag("--dry-run", options.dry_run, "Only show what would change");

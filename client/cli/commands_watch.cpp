@@ -162,8 +162,9 @@ void add_watch_command(CLI::App& app, Options& options) {
       "(put or delete), KVSTORE_WATCH_KEY, KVSTORE_WATCH_KEY_BASE64 and KVSTORE_WATCH_REVISION.\n"
       "If it fails, the watch ends with its exit code.\n\n" +
       app.get_footer());
-  command.callback([&options] {
+  command.callback([&options, key] {
     if (options.command_line.empty()) return;
+    require(key->empty() || !options.key.empty(), "KEY is empty: for all keys, use --prefix ''");
     require(!options.watch.with_prev && !options.watch.with_origin,
             "--prev and --origin cannot be combined with a COMMAND");
     options.format = Format::kTable;  // standard output belongs to the command

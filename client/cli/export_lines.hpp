@@ -41,7 +41,7 @@ class ExportWriter {
   // Returns false if the stream has failed.
   bool add(const client::Item& item) {
     print_held(keys_ == 1 ? kExportStartMark : "");
-    held_ = item_document(item, /*with_value=*/true).dump();
+    held_ = escape_json(item_document(item, /*with_value=*/true).dump());
     ++keys_;
     return out_.good();
   }

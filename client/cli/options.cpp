@@ -142,11 +142,15 @@ std::string usage_message(const CLI::App& app, const CLI::ParseError& error) {
   const CLI::App* command = &app;
   while (!command->get_subcommands().empty()) command = command->get_subcommands().front();
   const std::string word = app.remaining().empty() ? "" : app.remaining().front();
+  if (word == "help") return "for help, put --help after the command";
   if (!command->get_subcommands({}).empty() && !app.remaining().empty()) {
     return "unknown command or option '" + escape(word) + "'" + suggestion_for(*command, word);
   }
   const std::string suggestion = word.starts_with('-') ? suggestion_for(*command, word) : "";
-  if (!suggestion.empty()) return "unknown option '" + escape(word) + "'" + suggestion;
+  // The value of an unknown option is taken for an argument, which may cause other errors.
+  const bool hides_option = word.starts_with("--") && error.get_name() == "ExcludesError";
+  if (!suggestion.empty() || hides_option)
+    return "unknown option '" + escape(word) + "'" + suggestion;
   if (dynamic_cast<const CLI::ExtrasError*>(&error) != nullptr) {
     // This error lists the arguments backwards, so pass them in reverse.
     return CLI::ExtrasError(app.remaining_for_passthrough(true)).what();

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <fmt/format.h>
+
 #include "run.hpp"
 #include "scratch_value.hpp"
 
@@ -40,6 +42,11 @@ class RangeCursor {
   size_t index_ = 0;
   bool is_last_page_ = false;
 };
+
+// etcd's clients write the lease in hexadecimal.
+bool is_lock_key(std::string_view key, uint64_t lease) {
+  return key.ends_with(fmt::format("/{}", lease)) || key.ends_with(fmt::format("/{:x}", lease));
+}
 
 // Returns false if the key has changed or its lease has ended.
 template <typename T>
@@ -124,6 +131,8 @@ client::Result<std::string_view> UndoPlan::find_skip_reason(const UndoStep& step
   std::string_view reason;
   if (step.current && step.current->lease != 0 && step.current->lease != lease) {
     reason = "a client has attached it to a lease";
+  } else if (lease != 0 && !step.current && is_lock_key(step.key(), lease)) {
+    reason = "the lock was released";
   } else if (lease != 0) {
     if (std::exchange(checked_lease_, lease) != lease) {
       const auto found = client_.get_lease(lease);
@@ -138,13 +147,15 @@ client::Result<std::string_view> UndoPlan::find_skip_reason(const UndoStep& step
       }
     }
     reason = lease_problem_;
-  } else if (step.old && step.old->ttl.count() != 0 && !step.current) {
-    const client::HistoryOptions last{
-        .limit = 1, .revision = current_revision_, .from_revision = old_revision_ + 1};
-    const auto read = client_.history(client::KeyRange::of_key(step.key()), last,
-                                      [&](const client::Change& deletion) {
-                                        if (deletion.expired) reason = "its TTL has ended";
-                                        return false;
+  } else if (step.old && step.old->ttl.count() != 0) {
+    const client::HistoryOptions since{.limit = 0,
+                                       .revision = current_revision_,
+                                       .from_revision = old_revision_ + 1,
+                                       .keys_only = true};
+    const auto read = client_.history(client::KeyRange::of_key(step.key()), since,
+                                      [&](const client::Change& change) {
+                                        if (change.expired) reason = "its TTL has ended";
+                                        return !change.expired;
                                       });
     if (!read) return read.error();
   }

@@ -110,5 +110,6 @@ def test_terminal():
 
 def test_transaction_in_the_help():
     with server() as cli:
+        cli("put port 8080")
         cli("txn -", input=re.search(r'\{"compares".*\}', cli("txn --help"), re.S)[0].encode())
         equal(cli("get owner"), "me\n")

@@ -57,3 +57,9 @@ def test_lost_leadership():
     with server() as cli, cli.start("elect e one --ttl 6s") as one:
         cli("lease revoke " + one.receive().removeprefix("e/"))
         equal(one.process.wait(TIMEOUT), 125)
+
+
+def test_deleted_leader_key():
+    with server() as cli, cli.start("elect e one --ttl 1h") as one:
+        cli("del " + one.receive())
+        equal(one.process.wait(TIMEOUT), 125)

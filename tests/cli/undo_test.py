@@ -73,14 +73,19 @@ def test_changes_after_the_preview():
 def test_leases_and_ttls():
     with server() as cli:
         cli.each("lease grant 1h --id 7", "lease grant 1h --id 8", "put alive x --lease 7",
-                 "put ended x --lease 8", "put ttl x --ttl 1h", "put permanent x")
+                 "put ended x --lease 8", "put ttl x --ttl 1h", "put permanent x",
+                 "put released/7 x --lease 7", "put taken x --ttl 3s")
         to = cli("put expired x --ttl 100ms").split()[-1]
         wait_for("the expiry", lambda: cli("list expired --count") == "0\n")
-        cli.each("lease revoke 8", "del --all", "put lock/7 x --lease 7", "put permanent x --ttl 1h")
+        wait_for("the second expiry", lambda: cli("list taken --count") == "0\n")
+        cli.each("lease revoke 8", "del --all", "put lock/7 x --lease 7", "put permanent x --ttl 1h",
+                 "put taken y")
         steps = cli.documents(f"undo --all --to {to} --yes")[:-1]
-        equal([step["key"] for step in steps if step["action"] == "skip"], ["ended", "expired", "lock/7"])
+        equal([step["key"] for step in steps if step["action"] == "skip"],
+              ["ended", "expired", "lock/7", "released/7", "taken"])
         equal({key: (lease, ttl) for key, _, _, lease, ttl in cli.state()},
-              {"alive": (7, None), "lock/7": (7, None), "permanent": (None, None), "ttl": (None, 3600000)})
+              {"alive": (7, None), "lock/7": (7, None), "permanent": (None, None), "ttl": (None, 3600000),
+               "taken": (None, None)})
 
 
 def put_and_tell_time(cli, line):
