@@ -106,6 +106,7 @@ func (c *Client) run(ctx context.Context, call *call, result any) error {
 	if !isVisible(call.idempotencyKey) {
 		return invalid("the idempotency key must consist of visible ASCII characters")
 	}
+	started := time.Now()
 	key, suffix, _ := strings.Cut(call.idempotencyKey, revisionMark)
 	if revision, err := strconv.ParseInt(cmp.Or(suffix, "0"), 10, 64); err == nil && revision > 0 && key != "" {
 		call.idempotencyKey, call.revision, call.mayHaveHappened = key, revision, true
@@ -118,7 +119,7 @@ func (c *Client) run(ctx context.Context, call *call, result any) error {
 		}
 		_, call.revision = c.cluster.known()
 	}
-	err := c.runRounds(ctx, call, result)
+	err := c.runRounds(ctx, call, started, result)
 	// A failed condition is the stored result of all attempts.
 	if err != nil && call.mayHaveHappened && !errors.Is(err, ErrConditionFailed) {
 		return unknownOutcome(err, call)
@@ -126,10 +127,10 @@ func (c *Client) run(ctx context.Context, call *call, result any) error {
 	return err
 }
 
-func (c *Client) runRounds(ctx context.Context, call *call, result any) (err error) {
+func (c *Client) runRounds(ctx context.Context, call *call, started time.Time, result any) (err error) {
 	transfer := time.Duration(call.size) * (time.Second / mib)
 	timeout := cmp.Or(call.timeout, c.config.Timeout)
-	deadline, share := time.Now().Add(timeout+transfer), min(timeout, c.budget(ctx))/3+transfer
+	deadline, share := started.Add(timeout+transfer), min(timeout, c.budget(ctx))/3+transfer
 	call.seeksLeader = call.idempotencyKey != "" && call.size < mib && c.cluster.beginSearch()
 	failures := map[string]string{}
 	for round := 0; time.Now().Before(deadline) && c.interruption(ctx) == nil; round++ {

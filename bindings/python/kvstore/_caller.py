@@ -136,6 +136,7 @@ class Caller:
         return int(page["revision"])
 
     async def run(self, call: Call) -> Any:
+        started = monotonic()
         if repeated := re.fullmatch(r"(.+);revision=(\d+)", call.idempotency_key):
             call.idempotency_key, call.revision, call.may_have_happened = repeated[1], int(repeated[2]), True
         elif call.idempotency_key:
@@ -144,17 +145,17 @@ class Caller:
                 await self.revision()
             call.revision = self._revision
         try:
-            return await self._run_rounds(call)
+            return await self._run_rounds(call, started)
         except KvstoreError as error:
             # A failed condition is the stored result of all attempts.
             if call.may_have_happened and not isinstance(error, ConditionFailedError):
                 raise unknown_outcome(error, call.idempotency_key, call.revision) from None
             raise
 
-    async def _run_rounds(self, call: Call) -> Any:
+    async def _run_rounds(self, call: Call, started: float) -> Any:
         timeout = self.timeout if call.timeout is None else call.timeout
         transfer = call.size / MIB
-        deadline = monotonic() + timeout + transfer
+        deadline = started + timeout + transfer
         share = min(timeout, self.timeout) / 3 + transfer
         seeks_leader = (bool(call.idempotency_key) and self._searched_term != self._term
                         and call.size < MIB and len(self._servers) > 1)

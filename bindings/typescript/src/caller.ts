@@ -108,6 +108,7 @@ export class Caller {
   }
 
   async run<T>(call: Call): Promise<T> {
+    const started = performance.now();
     const repeated = call.idempotencyKey?.match(/^(.+);revision=(\d+)$/);
     if (repeated) {
       Object.assign(call, { idempotencyKey: repeated[1], revision: Number(repeated[2]), mayHaveHappened: true });
@@ -117,7 +118,7 @@ export class Caller {
       call.revision = this.#revision;
     }
     try {
-      return await this.#runRounds(call) as T;
+      return await this.#runRounds(call, started) as T;
     } catch (error) {
       // A failed condition is the stored result of all attempts.
       if (!call.mayHaveHappened || error instanceof ConditionFailedError) throw error;
@@ -130,10 +131,10 @@ export class Caller {
     this.closed.throwIfAborted();
   }
 
-  async #runRounds(call: Call): Promise<unknown> {
+  async #runRounds(call: Call, started: number): Promise<unknown> {
     const { timeoutMs = this.settings.timeoutMs, body, signal } = call;
     const size = body instanceof Uint8Array ? body.length : body?.size ?? 0;
-    const transferMs = size / MIB * 1000, deadline = performance.now() + timeoutMs + transferMs;
+    const transferMs = size / MIB * 1000, deadline = started + timeoutMs + transferMs;
     if (call.idempotencyKey && size < MIB) {
       call.seeksLeader = this.#searchedTerm !== this.#term && this.#servers.length > 1;
       this.#searchedTerm = this.#term;

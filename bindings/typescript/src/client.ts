@@ -35,7 +35,8 @@ export class BaseClient {
   }
 
   /** Returns the item of a key, or undefined if it does not exist. */
-  get(key: string, { revision, signal }: ReadOptions = {}): Promise<Item | undefined> {
+  async get(key: string, options: ReadOptions = {}): Promise<Item | undefined> {
+    const { revision, signal } = checkOptions(options, "revision", "signal");
     return new Reads(this.#caller, signal).get(key, { ...this.#read, revision });
   }
 
@@ -57,7 +58,8 @@ export class BaseClient {
    * After a conflicting write, it calls `change` again. An exception from it ends the update.
    */
   async update(key: string, change: (current: Item | undefined) => Value | Promise<Value>,
-    { signal }: CallOptions = {}): Promise<Item> {
+    options: CallOptions = {}): Promise<Item> {
+    const { signal } = checkOptions(options, "signal");
     for (let conflicts = 0; ; await pause(conflicts++, signal)) {
       const old = await new Reads(this.#caller, signal).get(key, LINEARIZABLE);
       const value = await change(old);
@@ -70,7 +72,8 @@ export class BaseClient {
   }
 
   /** Yields the items with a prefix in the order of their keys, all from one revision. */
-  async* list(prefix: string, { revision, keysOnly, reverse, signal }: ListOptions = {}): AsyncGenerator<Item> {
+  async* list(prefix: string, options: ListOptions = {}): AsyncGenerator<Item> {
+    const { revision, keysOnly, reverse, signal } = checkOptions(options, "revision", "keysOnly", "reverse", "signal");
     const reads = new Reads(this.#caller, signal);
     const query = { ...this.#read, ...selector({ prefix }), revision, keys_only: keysOnly, reverse };
     for await (const page of reads.pages("/kv", query)) {
@@ -79,7 +82,8 @@ export class BaseClient {
   }
 
   /** Returns the number of keys with a prefix. */
-  async count(prefix: string, { revision, signal }: ReadOptions = {}): Promise<number> {
+  async count(prefix: string, options: ReadOptions = {}): Promise<number> {
+    const { revision, signal } = checkOptions(options, "revision", "signal");
     const query = { ...this.#read, ...selector({ prefix }), revision, count_only: true };
     return (await new Reads(this.#caller, signal).run<WirePage>("/kv", query)).count;
   }
@@ -107,12 +111,14 @@ export class BaseClient {
   }
 
   /** Yields a value in pieces. A missing key throws a `KvstoreError` with the code "not_found". */
-  download(key: string, { revision, signal }: ReadOptions = {}): AsyncGenerator<Uint8Array> {
+  download(key: string, options: ReadOptions = {}): AsyncGenerator<Uint8Array> {
+    const { revision, signal } = checkOptions(options, "revision", "signal");
     return new Reads(this.#caller, signal).download(key, { ...this.#read, revision });
   }
 
   /** Yields the retained changes of a key or a prefix, newest first. */
-  async* history(keys: Keys, { revision, signal }: ReadOptions = {}): AsyncGenerator<Change> {
+  async* history(keys: Keys, options: ReadOptions = {}): AsyncGenerator<Change> {
+    const { revision, signal } = checkOptions(options, "revision", "signal");
     const reads = new Reads(this.#caller, signal);
     let replaced: number | undefined;
     for await (const page of reads.pages("/history", { ...this.#read, ...selector(keys), revision })) {
@@ -132,7 +138,8 @@ export class BaseClient {
   }
 
   /** Reads the keys with a prefix, and keeps the copy current until its `close()`. */
-  async view(prefix: string, { signal }: CallOptions = {}): Promise<View> {
+  async view(prefix: string, options: CallOptions = {}): Promise<View> {
+    const { signal } = checkOptions(options, "signal");
     return new View(this.#caller, prefix, await new Reads(this.#caller, signal).snapshot(prefix));
   }
 
@@ -164,12 +171,14 @@ export class BaseClient {
   }
 
   /** Returns the item of an election's leader or a lock's holder, or undefined if there is none. */
-  async leader(name: string, { signal }: CallOptions = {}): Promise<Item | undefined> {
+  async leader(name: string, options: CallOptions = {}): Promise<Item | undefined> {
+    const { signal } = checkOptions(options, "signal");
     return (await readQueue(this.#caller, name, signal)).queue[0];
   }
 
   /** Yields the `leader()` now, and whenever it has changed. */
-  async* observe(name: string, { signal }: CallOptions = {}): AsyncGenerator<Item | undefined> {
+  async* observe(name: string, options: CallOptions = {}): AsyncGenerator<Item | undefined> {
+    const { signal } = checkOptions(options, "signal");
     for (let reported = ""; ;) {
       const { queue: [leader], revision } = await waitForQueue(this.#caller, name, signal);
       const state = `${leader?.key} ${leader?.modRevision}`;

@@ -79,11 +79,12 @@ export function checkKey(key: string): string {
 }
 
 /** A misspelt condition or TTL must not be ignored. */
-export function checkOptions(options: object, ...known: string[]): void {
+export function checkOptions<T extends object>(options: T, ...known: string[]): T {
   if (typeof options !== "object") throw new TypeError(`the options must be an object with ${known.join(", ")}`);
   for (const name in options) {
     if (!known.includes(name)) throw new TypeError(`unknown option "${name}": use ${known.join(", ")}`);
   }
+  return options;
 }
 
 export function keyBytes(key: string): Uint8Array {
