@@ -52,11 +52,18 @@ def roles(browser, node):
     for name in (r"\xff", "All keys", f"{HOSTILE} ... z{HOSTILE}"):
         browser.click("button", "Revoke: " + name)
         confirm(browser, "Revoke")
+    # Adding removes no access, and saving does not bring back what was revoked meanwhile.
+    ok(node, "POST", ROLE + "/permissions", {"prefix": HOSTILE, "access": ["write"]})
+    browser.click("button", "Add permission")
+    browser.fill("Prefix", HOSTILE)
+    confirm(browser, "Add")
+    equal(ok(node, "GET", ROLE)["capabilities"], ["members"])
     browser.click("button", "Edit capabilities")
+    ok(node, "PUT", ROLE, {"capabilities": []})
     browser.click("checkbox", "backup: download all keys and password hashes")
     confirm(browser, "Save")
-    equal(ok(node, "GET", ROLE), {"name": HOSTILE, "capabilities": ["members", "backup"],
-                                  "permissions": [{"prefix": HOSTILE, "access": ["read"]}]})
+    equal(ok(node, "GET", ROLE), {"name": HOSTILE, "capabilities": ["backup"],
+                                  "permissions": [{"prefix": HOSTILE, "access": ["read", "write"]}]})
     browser.click("link", "Roles")
     browser.find("link", HOSTILE)
     audit(browser, "roles")
@@ -120,6 +127,8 @@ def quotas(browser, node):
     browser.fill(size, "1025")
     confirm(browser, "Save")
     browser.click("button", "Edit: " + HOSTILE)
+    equal(browser.value(size), "1025")
+    ok(node, "PUT", "/namespaces/" + quote(HOSTILE, safe=""), {"keys_max": 5, "bytes_max": 1026})
     browser.fill(keys, "1")
     confirm(browser, "Save")
     browser.click("button", "New quota")
@@ -127,7 +136,7 @@ def quotas(browser, node):
     refused(browser, "Save", "already has a quota")
     confirm(browser, "Cancel")
     [quota] = ok(node, "GET", "/namespaces")["namespaces"]
-    equal((quota["prefix"], quota["keys_max"], quota["bytes_max"]), (HOSTILE, 1, 1025))
+    equal((quota["prefix"], quota["keys_max"], quota["bytes_max"]), (HOSTILE, 1, 1026))
     browser.see("1 / 1 Full")
     audit(browser, "quotas")
     browser.click("button", "Remove: " + HOSTILE)

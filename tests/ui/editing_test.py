@@ -17,8 +17,8 @@ BIG_NUMBER = 2 ** 63 - 1  # JavaScript rounds it
 def test_values_conflicts_and_history():
     with three_nodes() as cluster, console(url_of(cluster[1])) as browser:
         for check in (create_and_delete, two_users, conflict_choices, rename_after_conflict,
-                      expiry_in_conflict, expiry_is_kept, exact_values, code, odd_names, history,
-                      long_history):
+                      expiry_in_conflict, expiry_is_kept, exact_values, code, white_space,
+                      odd_names, history, long_history):
             check(browser, cluster[0])
 
 
@@ -252,6 +252,20 @@ def code(browser, node):
         browser.press(" ")
         save(browser)
         equal(stored(node, "long").decode(), " " + value)
+
+
+def white_space(browser, node):
+    """Enter repeats the line's indentation, and no key removes any."""
+    for number, (before, after, keys, added) in enumerate((
+            ("db:\n    ", "host: x", Keys.ENTER, "\n    "), ("all:\n", "\tcc", Keys.ENTER, "\n"),
+            ("\tcc", "", Keys.ENTER, "\n\t"), ("s: |\n  a\n    ", "", "}", "}"))):
+        put(node, f"space{number}", before + after)
+        browser.go(f"#/key/space{number}")
+        browser.click("button", "Edit")
+        browser.find("textbox", "Value")
+        browser.press(Keys.RIGHT * len(before), keys)
+        save(browser)
+        equal(stored(node, f"space{number}").decode(), before + added + after)
 
 
 def odd_names(browser, node):

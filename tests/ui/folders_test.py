@@ -9,8 +9,10 @@ from urllib.parse import quote
 
 from console import (HOSTILE, audit, check_quiet, confirm, console, ok, put, refused, see_links,
                      stored, three_nodes, url_of)
+from accounts import secured
 from api import put_all
 from harness import BUILD, MIB, TIMEOUT, equal
+from users_test import log_in
 
 NAME = HOSTILE.replace("/", "")
 FOLDER = NAME.encode() + b"/"
@@ -31,6 +33,23 @@ def test_contents_files_and_undo():
         for check in (contents, typing, undo, export_and_import, bad_files, undo_of_many):
             check(browser, node)
             check_quiet(browser, "status of 404", "status of 412", "status of 410")
+
+
+def test_undo_within_limits():
+    """One key has another user's lease, and the server accepts only small batches."""
+    with secured(1, {"apis.0.options.max_batch_operations": 10}) as [node], console(url_of(node)) as browser:
+        ok(node, "POST", "/leases", {"id": LEASE, "ttl": "1h"})
+        put(node, "app/d/0", "", lease=LEASE)
+        for number in range(1, 26):
+            put(node, f"app/d/{number}", "")
+        log_in(browser, "app", "app secret")
+        browser.find("button", "Log out")
+        delete_all(browser, "app/d/")
+        browser.click("button", "Undo")
+        confirm(browser, "Undo")
+        browser.see("Wrote 25 keys. Skipped 1 key")
+        equal(ok(node, "GET", "/kv", prefix="app/d/", count_only=1)["count"], 25)
+        check_quiet(browser, "status of 400", "status of 401", "status of 403")
 
 
 def check_values(node, changed):

@@ -35,6 +35,7 @@ void MemberStats::get(ControlPtr control) {
   ask->done = Completion<ControlOutcome>(
       [name, call = std::shared_ptr<Control>(std::move(control))](ControlOutcome&& outcome) {
         if (outcome.code == Code::kOk) return call->done(std::move(outcome));
+        if (outcome.code == Code::kIndeterminate) outcome.message = "it did not respond";
         const bool is_old = outcome.code == Code::kNotLeader || outcome.code == Code::kUnsupported;
         call->finish(Code::kUnreachable, "no statistics from '" + name + "': " +
                                              (is_old ? "its version is too old" : outcome.message));

@@ -14,6 +14,7 @@ import { expiryOf, list, put, read, readBlob } from "./store.js";
 const BATCH_KEYS_MAX = 500;
 const BATCH_BYTES_MAX = 512 * 1024;
 const DELETION_KEYS_MAX = 10_000;
+const LEASE_ERRORS = ["lease_not_found", "permission_denied"];
 
 /** Yields the pages of a list, all at one revision. @param {object} query */
 async function* pagesOf(query) {
@@ -28,11 +29,13 @@ async function* pagesOf(query) {
 /**
  * Yields the first `count` keys below a prefix, with their whole values.
  * @param {string} prefix @param {number} [revision]
+ * @param {(bytes: number) => void} [admit] may throw before a value is loaded
  * @returns {AsyncGenerator<Entry>}
  */
-export async function* readAll(prefix, revision, count = Infinity) {
+export async function* readAll(prefix, revision, count = Infinity, admit = () => {}) {
   for await (const page of pagesOf({ prefix, revision })) {
     for (const item of page.items) {
+      admit(item.size);
       const blob = item.value === null && await readBlob(item, page.revision);
       yield blob ? { ...item, value: fromArray(new Uint8Array(await blob.arrayBuffer())) } : item;
       if (--count === 0) return;
@@ -44,8 +47,16 @@ export async function* readAll(prefix, revision, count = Infinity) {
 async function putBatch(entries, replaces) {
   const operations = entries.map(({ key, value, ttl_ms }) => ({ op: "put", key_base64: btoa(key),
     value: btoa(value), ttl: ttl_ms && `${ttl_ms}ms`, ...(!replaces && { if_absent: true }) }));
-  const { results } = await write("POST", "/batch", { json: { operations } });
-  return results.map((/** @type {{error?: object}} */ result) => result.error);
+  try {
+    const { results } = await write("POST", "/batch", { json: { operations } });
+    return results.map((/** @type {{error?: object}} */ result) => result.error);
+  } catch (/** @type {any} */ error) {
+    if (![400, 413].includes(error.status)) throw error;
+    if (entries.length === 1) return [error];
+    const half = entries.length >> 1; // the server may have lower limits
+    return [...await putBatch(entries.slice(0, half), replaces),
+      ...await putBatch(entries.slice(half), replaces)];
+  }
 }
 
 /**
@@ -64,7 +75,7 @@ export async function writeAll(entries, replaces, tally) {
     for (const [index, error] of errors.entries()) {
       if (!error) tally.written++;
       else if (error.code === "precondition_failed") tally.kept++;
-      else if (error.code === "lease_not_found") tally.leased++;
+      else if (sent[index].lease && LEASE_ERRORS.includes(error.code)) tally.leased++;
       else failure ??= { ...error, message: `${showName(sent[index].key)}: ${error.message}` };
     }
     redraw();

@@ -55,6 +55,15 @@ function beforeinput({ inputType, data }, { state, dispatch }) {
   return true;
 }
 
+/** CodeMirror's own commands would change existing white space. @param {any} editor */
+function breakLine({ state, dispatch }) {
+  if (state.readOnly) return false;
+  const { from } = state.selection.main;
+  const [indent] = state.sliceDoc(state.doc.lineAt(from).from, from).match(/^[ \t]*/);
+  dispatch(state.replaceSelection(`\n${indent}`), { scrollIntoView: true, userEvent: "input" });
+  return true;
+}
+
 /** @param {Content} content */
 const settingsOf = ({ text, format, readOnly }) => [
   isTooDeep(text) ? [] : LANGUAGES.get(format) ?? [],
@@ -85,8 +94,9 @@ export function codeEditor(onInput, takesFocus) {
     shownText = content.text;
     editor = new cm.EditorView({ parent, doc: content.text, extensions: [
       cm.lineNumbers(), cm.EditorView.lineWrapping, cm.highlightSpecialChars(), cm.history(),
-      cm.syntaxHighlighting(cm.classHighlighter), cm.bracketMatching(), cm.indentOnInput(),
-      cm.keymap.of([...cm.standardKeymap, ...cm.historyKeymap]),
+      cm.syntaxHighlighting(cm.classHighlighter), cm.bracketMatching(),
+      cm.keymap.of([{ key: "Enter", run: breakLine, shift: breakLine },
+        ...cm.standardKeymap, ...cm.historyKeymap]),
       cm.EditorView.domEventHandlers({ beforeinput }),
       cm.EditorView.updateListener.of(onUpdate), settings.of(settingsOf(content)),
     ] });

@@ -67,12 +67,17 @@ export async function askToDeleteAll(prefix) {
 export async function exportFolder(prefix) {
   const lines = [];
   let bytes = 0;
-  for await (const item of readAll(prefix)) {
+  /** @param {number} valueBytes */
+  function admit(valueBytes) {
+    if (bytes + valueBytes * 4 / 3 <= FILE_BYTES_MAX) return;
+    throw new Error(t.fileTooLarge(size(FILE_BYTES_MAX)));
+  }
+  for await (const item of readAll(prefix, undefined, Infinity, admit)) {
     const line = exportLine(item);
     lines.push(line);
     bytes += line.length;
-    if (bytes > FILE_BYTES_MAX) throw new Error(t.fileTooLarge(size(FILE_BYTES_MAX)));
   }
+  admit(0);
   if (lines.length === 0) throw new Error(t.noKeys);
   const name = showName(prefix).match(/[\p{L}\d]+/gu)?.join("-").slice(0, 60) ?? "keys";
   saveBlob(exportFile(lines), `${name}.jsonl`);

@@ -61,10 +61,17 @@ async function restore(state, version, current) {
 
 // The history compares a version with its predecessor. A restore replaces the current value.
 async function askToRestore(state, version, done) {
-  const { item: current } = await read(version.key);
-  const run = () => restore(state, version, current).then(done);
+  let current, difference;
+  async function compare() {
+    current = (await read(version.key)).item;
+    difference = current && diffView(t.changes, current.value, version.value);
+  }
+  const run = () => restore(state, version, current).then(done, async (error) => {
+    if (error.code === "precondition_failed") await compare();
+    throw error;
+  });
+  await compare();
   if (!current) return run();
-  const difference = diffView(t.changes, current.value, version.value);
   const body = () => [h("p", t.restoreBody), h("div.card", difference)];
   openDialog({ title: t.restoreNamed(number(version.revision)), body, confirm: t.restore, run });
 }

@@ -46,6 +46,15 @@ export const choices = (legend, options, chosen) => h("fieldset", h("legend", le
   options.map(([value, label]) => checkbox(label, chosen.has(value),
     (/** @type {boolean} */ on) => (on ? chosen.add(value) : chosen.delete(value)))));
 
+/**
+ * Applies only the boxes that the user changed, so that a right that was revoked meanwhile does not
+ * return.
+ * @param {string[]} current @param {string[]} shown @param {Set<string>} chosen
+ */
+export const withChanges = (current, shown, chosen) => [...new Set([
+  ...current.filter((name) => chosen.has(name) || !shown.includes(name)),
+  ...[...chosen].filter((name) => !shown.includes(name))])];
+
 /** @param {string} current */
 function tabs(current) {
   const all = [["access", t.users], ["roles", isAdmin() && t.userRoles],

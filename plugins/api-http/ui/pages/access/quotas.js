@@ -24,6 +24,7 @@ function exactSize(bytes) {
 function askToSave(old) {
   const entry = { prefix: old ? showName(prefixOf(old)) : "", keys: String(old?.keys_max || ""),
     bytes: old?.bytes_max ? exactSize(old.bytes_max) : "" };
+  const shown = { ...entry };
   const body = () => [
     !old && field(t.prefix, input(entry, "prefix", { required: true, class: "mono" })),
     field(t.keysMax, input(entry, "keys", { inputmode: "numeric", placeholder: t.noLimit })),
@@ -32,8 +33,11 @@ function askToSave(old) {
   async function run() {
     if (!/^\d{0,15}$/.test(entry.keys.trim())) throw new Error(t.notACount(entry.keys));
     const prefix = parseName(entry.prefix);
-    if (!old && (await load()).map(prefixOf).includes(prefix)) throw new Error(t.quotaExists);
+    const current = (await load()).find((quota) => prefixOf(quota) === prefix);
+    if (!old && current) throw new Error(t.quotaExists);
     const json = { keys_max: Number(entry.keys), bytes_max: entry.bytes.trim() || 0 };
+    if (entry.keys === shown.keys) json.keys_max = current?.keys_max ?? 0;
+    if (entry.bytes === shown.bytes) json.bytes_max = current?.bytes_max ?? 0;
     await request("PUT", pathOf("/namespaces", prefix), { json });
   }
   openDialog({ title: old ? `${t.edit} ${entry.prefix}` : t.newQuota, body, confirm: t.save, run });

@@ -4,7 +4,9 @@ import {
   button, facts, field, fromText, get, go, h, input, link, number, openDialog, parseName, request,
   select, showName, t, toPermission, toText,
 } from "../shared.js";
-import { addButton, authPath, choices, deleteButton, isAdmin, tablePage } from "./frame.js";
+import {
+  addButton, authPath, choices, deleteButton, isAdmin, tablePage, withChanges,
+} from "./frame.js";
 
 /** @typedef {{name: string, capabilities: string[], permission_count?: number}} Role */
 
@@ -19,8 +21,10 @@ function askToSave(old) {
   const body = () => [!old && field(t.name, input(entry, "name", { required: true })),
     choices(t.capabilities, Object.entries(t.capabilityNames), chosen)];
   async function run() {
-    const json = { capabilities: [...chosen], exists: Boolean(old) };
-    await request("PUT", authPath("roles", entry.name), { json });
+    const path = authPath("roles", entry.name);
+    const current = old ? (await get(path)).capabilities : [];
+    const capabilities = withChanges(current, old?.capabilities ?? [], chosen);
+    await request("PUT", path, { json: { capabilities, exists: Boolean(old) } });
     go("roles", fromText(entry.name));
   }
   openDialog({ title: old ? t.editCapabilities : t.newRole, body, confirm: t.save, run });
@@ -39,13 +43,18 @@ function askToGrant(role) {
     entry.kind === "start" && field(t.rangeEnd, input(entry, "end", { class: "mono" })),
     choices(t.access, Object.entries(t.accessNames), access),
   ];
-  function run() {
+  async function run() {
     const { kind, first, end } = entry;
-    const json = {
-      access: [...access],
+    const keys = {
       ...(kind === "all" ? { all: true } : { [`${kind}_base64`]: btoa(parseName(first)) }),
       ...(kind === "start" && end && { end_base64: btoa(parseName(end)) }),
     };
+    // The server replaces a permission for the same keys.
+    const { from, to } = toPermission(keys);
+    /** @type {ReturnType<typeof toPermission>[]} */
+    const granted = (await get(authPath("roles", role))).permissions.map(toPermission);
+    const kept = granted.find((other) => other.from === from && other.to === to)?.access ?? [];
+    const json = { ...keys, access: [...new Set([...kept, ...access])] };
     return request("POST", `${authPath("roles", role)}/permissions`, { json });
   }
   openDialog({ title: t.addPermission, body, confirm: t.add, run });

@@ -2,7 +2,7 @@
 
 import { field, fromText, get, h, input, link, openDialog, request, t, user } from "../shared.js";
 import {
-  addButton, authPath, choices, deleteButton, isAdmin, rowButton, tablePage,
+  addButton, authPath, choices, deleteButton, isAdmin, rowButton, tablePage, withChanges,
 } from "./frame.js";
 
 /** @typedef {{name: string, roles: string[], has_password: boolean}} User */
@@ -25,13 +25,11 @@ function askToSave(allRoles, old) {
     const path = authPath("users", entry.name);
     const password = entry.password || undefined;
     if (!old) return request("PUT", path, { json: { password, roles: [...roles], exists: false } });
-    // Only the changed boxes apply, so that a role that was revoked meanwhile does not return.
     const current = (await get(path)).roles;
-    const changed = allRoles.filter((role) => roles.has(role) !== old.roles.includes(role));
-    const merged = [...new Set([...current, ...changed])]
-      .filter((role) => roles.has(role) || !changed.includes(role));
-    const json = { password, exists: true, ...(changed.length > 0 && { roles: merged }) };
-    if (password || changed.length) await request("PUT", path, { json });
+    const changed = allRoles.some((role) => roles.has(role) !== old.roles.includes(role));
+    const json = { password, exists: true,
+      ...(changed && { roles: withChanges(current, old.roles, roles) }) };
+    if (password || changed) await request("PUT", path, { json });
   }
   openDialog({ title: old ? `${t.edit} ${old.name}` : t.newUser, body, confirm: t.save, run });
 }
