@@ -53,16 +53,21 @@ void print_leader(const Options& options, const client::LockContender& leader, I
   io.out.flush();
 }
 
-// Returns a value once the holder's key is gone.
-client::Result<bool> await_deletion(client::Client& client, const client::LockContender& held) {
+// Returns a value once the holder's key has been deleted or detached from the lease.
+client::Result<bool> await_removal(client::Client& client, const client::LockContender& held,
+                                   uint64_t lease) {
+  const auto is_own = [&](const client::Item& item) {
+    return item.lease == lease && item.create_revision == held.fencing_token;
+  };
   const auto page = client.list_page(client::KeyRange::of_key(held.key));
   if (!page) return page.error();
-  if (page->items.empty() || page->items.front().create_revision != held.fencing_token) return true;
+  if (page->items.empty() || !is_own(page->items.front())) return true;
   client::WatchOptions own;
   own.key = held.key;
   own.from_revision = page->info.revision + 1;
-  const auto end = client.watch(
-      own, [](const client::Change& change) { return change.kind != client::ChangeKind::kDelete; });
+  const auto end = client.watch(own, [&](const client::Change& change) {
+    return change.kind != client::ChangeKind::kDelete && is_own(change.item);
+  });
   if (!end) return end.error();
   return true;
 }
@@ -137,14 +142,15 @@ class Lock {
   }
 
   void watch_key(const client::LockContender& held) {
-    client_.submit_then([held](client::Client& c) { return await_deletion(c, held); },
-                        [this, &loop = loop_, held](const client::Result<bool>& deleted) {
-                          loop.post([this, held, deleted] {
-                            if (deleted) return lose("its key was deleted, or its lease has ended");
-                            unwatched_ = held;
-                          });
-                        },
-                        waiting_);
+    client_.submit_then(
+        [held, lease = lease_](client::Client& c) { return await_removal(c, held, lease); },
+        [this, &loop = loop_, held](const client::Result<bool>& deleted) {
+          loop.post([this, held, deleted] {
+            if (deleted) return lose("its key was deleted or replaced, or its lease has ended");
+            unwatched_ = held;
+          });
+        },
+        waiting_);
   }
 
   void renew(Time now) {
@@ -230,10 +236,12 @@ class Lock {
     if (lease_ == 0) return;
     client::CallLimits limits;
     limits.deadline = valid_until_;
-    const auto revoked =
-        client_
-            .submit([lease = lease_](client::Client& c) { return c.revoke_lease(lease); }, limits)
-            .get();
+    const auto revoke = [lease = lease_](client::Client& c) {
+      // Unlike a revocation, a read moves on from a silent server.
+      (void)c.get_lease(lease);
+      return c.revoke_lease(lease);
+    };
+    const auto revoked = client_.submit(revoke, limits).get();
     if (revoked || revoked.error().kind == client::ErrorKind::kNotFound) return;
     fail_locally(
         options_, io_,

@@ -132,7 +132,7 @@ client::Result<std::string_view> UndoPlan::find_skip_reason(const UndoStep& step
   if (step.current && step.current->lease != 0 && step.current->lease != lease) {
     reason = "a client has attached it to a lease";
   } else if (lease != 0 && !step.current && is_lock_key(step.key(), lease)) {
-    reason = "the lock was released";
+    reason = "it is named like the key of a lock";
   } else if (lease != 0) {
     if (std::exchange(checked_lease_, lease) != lease) {
       const auto found = client_.get_lease(lease);
@@ -148,6 +148,9 @@ client::Result<std::string_view> UndoPlan::find_skip_reason(const UndoStep& step
     }
     reason = lease_problem_;
   } else if (step.old && step.old->ttl.count() != 0) {
+    if (step.current && step.current->create_revision == step.old->create_revision) return reason;
+    if (step.current && step.current->ttl.count() != 0)
+      return std::string_view("a client has created it again with a TTL");
     const client::HistoryOptions since{.limit = 0,
                                        .revision = current_revision_,
                                        .from_revision = old_revision_ + 1,

@@ -55,8 +55,7 @@ Result<bool> await_turn(Client& client, const std::string& name, LockContender* 
   WatchOptions watch;
   watch.key = before.key;
   watch.from_revision = listed->info.revision + 1;
-  const auto end =
-      client.watch(watch, [](const Change& change) { return change.kind != ChangeKind::kDelete; });
+  const auto end = client.watch(watch, [](const Change&) { return false; });
   if (!end && end.error().code != "compacted") return end.error();
   return false;
 }

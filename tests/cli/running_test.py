@@ -60,6 +60,7 @@ def test_lost_leadership():
 
 
 def test_deleted_leader_key():
-    with server() as cli, cli.start("elect e one --ttl 1h") as one:
-        cli("del " + one.receive())
-        equal(one.process.wait(TIMEOUT), 125)
+    for removal in ("del {}", "put {} without-lease"):
+        with server() as cli, cli.start("elect e one --ttl 1h") as one:
+            cli(removal.format(one.receive()))
+            equal(one.process.wait(TIMEOUT), 125)

@@ -88,6 +88,14 @@ def test_leases_and_ttls():
                "taken": (None, None)})
 
 
+def test_a_ttl_key_of_another_holder():
+    with server() as cli:
+        cli.each("put passed A --ttl 1h", "put changed A --ttl 1h")
+        to = cli.revision()
+        cli.each("del passed", "put passed B --ttl 1h", "put changed B --ttl 1h", f"undo --all --to {to} --yes")
+        equal([cli("get passed"), cli("get changed")], ["B\n", "A\n"])
+
+
 def put_and_tell_time(cli, line):
     """Returns the time of the change.  Later changes get a later time."""
     cli("put " + line)
