@@ -11,7 +11,7 @@ from console import (HOSTILE, audit, check_quiet, confirm, console, ok, put, ref
                      stored, three_nodes, url_of)
 from accounts import secured
 from api import put_all
-from harness import BUILD, MIB, TIMEOUT, equal
+from harness import BUILD, MIB, TIMEOUT, basic, equal
 from users_test import log_in
 
 NAME = HOSTILE.replace("/", "")
@@ -36,18 +36,20 @@ def test_contents_files_and_undo():
 
 
 def test_undo_within_limits():
-    """One key has another user's lease, and the server accepts only small batches."""
+    """One key has another user's lease, one is a lock's, and the server accepts only small batches."""
     with secured(1, {"apis.0.options.max_batch_operations": 10}) as [node], console(url_of(node)) as browser:
         ok(node, "POST", "/leases", {"id": LEASE, "ttl": "1h"})
         put(node, "app/d/0", "", lease=LEASE)
         for number in range(1, 26):
             put(node, f"app/d/{number}", "")
+        app = node.using(authorization=basic("app", "app secret"))
+        put(app, "app/d/lock/7", "", lease=ok(app, "POST", "/leases", {"id": 7, "ttl": "1h"})["id"])
         log_in(browser, "app", "app secret")
         browser.find("button", "Log out")
         delete_all(browser, "app/d/")
         browser.click("button", "Undo")
         confirm(browser, "Undo")
-        browser.see("Wrote 25 keys. Skipped 1 key")
+        browser.see("Wrote 25 keys. Skipped 2 keys")
         equal(ok(node, "GET", "/kv", prefix="app/d/", count_only=1)["count"], 25)
         check_quiet(browser, "status of 400", "status of 401", "status of 403")
 

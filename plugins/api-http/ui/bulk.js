@@ -87,7 +87,9 @@ export async function writeAll(entries, replaces, tally) {
   }
   for await (const entry of entries) {
     const { key, value, ttl_ms, lease } = entry;
-    if (lease || value.length > BATCH_BYTES_MAX) { // JSON.stringify() cannot write a lease id
+    if (lease && [10, 16].some((base) => key.endsWith(`/${BigInt(lease).toString(base)}`))) {
+      tally.leased++; // the key of a lock, which would block its queue
+    } else if (lease || value.length > BATCH_BYTES_MAX) { // JSON would round a lease id
       const base = replaces ? (await read(key)).item : null;
       const done = put(key, value, base, expiryOf({ ttl_ms, lease }));
       count([entry], [await done.then(() => null, (error) => error)]);

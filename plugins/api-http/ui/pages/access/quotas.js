@@ -36,8 +36,8 @@ function askToSave(old) {
     const current = (await load()).find((quota) => prefixOf(quota) === prefix);
     if (!old && current) throw new Error(t.quotaExists);
     const json = { keys_max: Number(entry.keys), bytes_max: entry.bytes.trim() || 0 };
-    if (entry.keys === shown.keys) json.keys_max = current?.keys_max ?? 0;
-    if (entry.bytes === shown.bytes) json.bytes_max = current?.bytes_max ?? 0;
+    if (current && entry.keys === shown.keys) json.keys_max = current.keys_max;
+    if (current && entry.bytes === shown.bytes) json.bytes_max = current.bytes_max;
     await request("PUT", pathOf("/namespaces", prefix), { json });
   }
   openDialog({ title: old ? `${t.edit} ${entry.prefix}` : t.newQuota, body, confirm: t.save, run });
