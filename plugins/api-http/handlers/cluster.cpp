@@ -102,9 +102,9 @@ Task<> handle_transfer(Context& context, const Request& request, Exchange& excha
 void add_cluster_routes(Router* router) {
   router->add({Method::kGet, "/api/v1/cluster/status", RouteClass::kWaiting, "cluster_status",
                handle_status});
-  router->add({Method::kGet, "/api/v1/cluster/events", RouteClass::kWaiting, "cluster_events",
+  router->add({Method::kGet, "/api/v1/cluster/events", RouteClass::kWaiting, "cluster_activity",
                handle_events});
-  router->add({Method::kGet, "/api/v1/cluster/stats/*", RouteClass::kWaiting, "cluster_stats",
+  router->add({Method::kGet, "/api/v1/cluster/stats/*", RouteClass::kWaiting, "cluster_activity",
                handle_member_stats});
   router->add(with_json_body(
       {Method::kPost, "/api/v1/cluster/nodes", RouteClass::kWaiting, "cluster_add", handle_add}));
