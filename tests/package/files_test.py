@@ -36,8 +36,9 @@ def test_documents_are_complete():
 
         notice = (documents / "copyright").read_text()
         for vendored in ROOT.glob("plugins/**/vendor/*/LICENSE"):
-            holder = re.search(r"Copyright \(c\) (.*)", vendored.read_text())[1]
-            assert holder in notice, f"add {vendored.parent} to deploy/debian/copyright"
+            holders = re.findall(r"Copyright \([cC]\) (.*)", vendored.read_text())
+            assert holders and all(holder in notice for holder in holders), \
+                f"add {vendored.parent} to deploy/debian/copyright"
 
 
 def test_debug_symbols_match_the_program():
