@@ -96,6 +96,7 @@ def fake_server(respond, tls_dir=None):
             self.rfile.read(int(self.headers.get("Content-Length", 0)))
             status, document = respond(self)
             self.send_response(status)
+            self.send_header("X-Kvstore-Node", "fake")
             self.send_header("Content-Length", len(body := json.dumps(document).encode()))
             self.end_headers()
             self.wfile.write(body)

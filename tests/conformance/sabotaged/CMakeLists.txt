@@ -103,7 +103,7 @@ sabotage_state(binds-views-to-threads state-views-move-between-threads "iter_ope
 sabotage_state(restore-keeps-the-blob restore-empty-meta-clears-the-blob "the meta blob is .old meta.")
 kvs_sabotage(ignores-append-stored KIND state CASE state-append-stored PROBLEM "has the value"
   PLUGIN sabotaged-state WRAPS storage-leveldb)
-kvs_sabotage(head-has-its-own-size KIND state CASE state-append-stored PROBLEM "value_bytes is 52"
+kvs_sabotage(head-has-its-own-size KIND state CASE state-append-stored PROBLEM "value_bytes is 60"
   PLUGIN sabotaged-state WRAPS storage-leveldb)
 
 # ---- transports
