@@ -4,8 +4,8 @@ Method: kvstore-client and etcdctl against a real server.
 """
 import random
 
-from cli import server
-from harness import MIB, TIMEOUT, equal, wait_for
+from cli import Cli, server
+from harness import MIB, TIMEOUT, Cluster, Program, equal, wait_for
 
 
 def test_watch_command():
@@ -64,3 +64,18 @@ def test_deleted_leader_key():
         with server() as cli, cli.start("elect e one --ttl 1h") as one:
             cli(removal.format(one.receive()))
             equal(one.process.wait(TIMEOUT), 125)
+
+
+def test_release_past_a_silent_server():
+    with Cluster(3, compatibility=None) as cluster:
+        cli = Cli(cluster, "http")
+        silent, cli.node = cluster.followers()
+        command = cli.command("elect e one --ttl 1h")
+        command[2] = f"127.0.0.1:{silent.http_port},{command[2]}"
+        with Program(command) as one:
+            one.receive()
+            silent.pause()
+            one.process.terminate()
+            equal(one.process.wait(2 * TIMEOUT), 0)
+        equal(cli("list e/ --count"), "0\n")
+        silent.resume()
