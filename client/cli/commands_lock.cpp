@@ -13,6 +13,7 @@
 #include "event_loop.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
+#include "lib/lock_rules.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -27,11 +28,6 @@ constexpr int kExitSignal = 128;  // plus the signal number
 
 constexpr std::chrono::milliseconds kLockTtlDefault = 15s;
 constexpr std::chrono::milliseconds kRetryPause{300};
-
-bool is_temporary_failure(const client::Error& error) {
-  return error.kind == client::ErrorKind::kUnreachable ||
-         error.kind == client::ErrorKind::kNoLeader;
-}
 
 // Identifies this process to other waiters.
 std::string describe_self() {

@@ -2,8 +2,7 @@
 
 #include <algorithm>
 
-#include <fmt/format.h>
-
+#include "lib/lock_rules.hpp"
 #include "run.hpp"
 #include "scratch_value.hpp"
 
@@ -43,9 +42,9 @@ class RangeCursor {
   bool is_last_page_ = false;
 };
 
-// etcd's clients write the lease in hexadecimal.
 bool is_lock_key(std::string_view key, uint64_t lease) {
-  return key.ends_with(fmt::format("/{}", lease)) || key.ends_with(fmt::format("/{:x}", lease));
+  const size_t slash = key.rfind('/');
+  return slash != std::string_view::npos && client::names_lease(key.substr(slash + 1), lease);
 }
 
 // Returns false if the key has changed or its lease has ended.

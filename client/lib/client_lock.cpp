@@ -2,10 +2,9 @@
 //
 // A lock is a queue of keys named NAME/LEASE, each attached to one contender's lease.  The oldest
 // key holds the lock.  Every other contender waits for its predecessor's key to be deleted.
-#include <charconv>
-
 #include "cancel.hpp"
 #include "client_impl.hpp"
+#include "lock_rules.hpp"
 
 namespace kvstore::client {
 namespace {
@@ -16,11 +15,8 @@ constexpr std::chrono::milliseconds kQueueRetryPause{300};
 
 // Returns false for other keys under the lock's prefix: ordinary data, and nested locks.
 bool is_contender(const Item& item, const std::string& prefix) {
-  // etcd's clients share the queue, but write the lease in hexadecimal.
-  char digits[16];
-  const std::string hex(digits, std::to_chars(digits, std::end(digits), item.lease, 16).ptr);
-  return item.lease != 0 &&
-         (item.key == prefix + std::to_string(item.lease) || item.key == prefix + hex);
+  return item.lease != 0 && item.key.starts_with(prefix) &&
+         names_lease(item.key.substr(prefix.size()), item.lease);
 }
 
 Result<ListResult> read_queue(Client& client, const std::string& name, const ContenderSink& sink) {
@@ -73,9 +69,8 @@ Result<LockContender> Client::lock(const std::string& name, uint64_t lease, std:
     const auto is_first = await_turn(*this, name, &own, on_wait);
     if (is_first && *is_first) return own;
     if (is_first) continue;
-    const ErrorKind kind = is_first.error().kind;
-    const bool is_temporary = kind == ErrorKind::kUnreachable || kind == ErrorKind::kNoLeader;
-    if (!is_temporary || Clock::now() >= impl_->limits().deadline.value_or(Deadline::max()))
+    if (!is_temporary_failure(is_first.error()) ||
+        Clock::now() >= impl_->limits().deadline.value_or(Deadline::max()))
       return is_first.error();
     sleep_unless_cancelled(impl_->limits(), kQueueRetryPause);
   }

@@ -1,0 +1,24 @@
+// The rules that the library's locks share with the commands lock, elect and undo.
+#pragma once
+
+#include <charconv>
+#include <iterator>
+#include <string>
+#include <string_view>
+
+#include <kvstore/client/client.hpp>
+
+namespace kvstore::client {
+
+// Returns true if `text` can be the LEASE of a key NAME/LEASE.  etcd's clients use hexadecimal.
+inline bool names_lease(std::string_view text, uint64_t lease) {
+  char digits[16];
+  const std::string hex(digits, std::to_chars(digits, std::end(digits), lease, 16).ptr);
+  return text == std::to_string(lease) || text == hex;
+}
+
+inline bool is_temporary_failure(const Error& error) {
+  return error.kind == ErrorKind::kUnreachable || error.kind == ErrorKind::kNoLeader;
+}
+
+}  // namespace kvstore::client
