@@ -23,7 +23,7 @@ struct Context {
 struct Definitions {
   std::vector<Context> contexts;
   std::set<std::string> paths;  // of all commands
-  // Of options that take a value.  The key is a shell pattern for the command and the option,
+  // The values that each option accepts, by a shell pattern for the command and the option,
   // because a name such as --count may be a flag of another command.
   std::map<std::string, std::vector<std::string>> choices;
 };

@@ -90,7 +90,7 @@ class Result:
     """The result of one operation."""
 
     items: list[Item]
-    """What a `Get` found."""
+    """The items that a `Get` found."""
     deleted: int = 0
     """The number of keys that a `Delete` removed."""
     incomplete: bool = False

@@ -25,7 +25,7 @@ export interface Txn {
 
 /** The result of one operation. */
 export interface Result {
-  /** What a get found. */
+  /** The items that a get found. */
   items: Item[];
   /** The number of keys that a delete removed. */
   deleted: number;
