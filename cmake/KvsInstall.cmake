@@ -35,8 +35,9 @@ kvs_install_output(share/zsh/vendor-completions/_kvstore-client $<TARGET_FILE:kv
 kvs_install_output(share/fish/vendor_completions.d/kvstore-client.fish $<TARGET_FILE:kvstore-client> completion fish)
 
 set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME server)
-install(TARGETS kvstore-server RUNTIME DESTINATION bin)
+install(TARGETS kvstore-server kvstore-etcd RUNTIME DESTINATION bin)
 kvs_install_manual(kvstore-server)
+kvs_install_manual(kvstore-etcd)
 install(TARGETS storage-leveldb storage-sqlite log-file transport-thrift api-http api-grpc
   LIBRARY DESTINATION lib/kvstore/plugins)
 install(DIRECTORY config/ DESTINATION ${CMAKE_INSTALL_DATADIR}/kvstore/config FILES_MATCHING PATTERN *.json)

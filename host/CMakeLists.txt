@@ -21,7 +21,7 @@ const char kConfigSchemaText[] = R\"kvs(@KVS_CONFIG_SCHEMA@)kvs\";
 
 kvs_library(kvstore_host
   SOURCES config.cpp tls_config.cpp json_check.cpp log_levels.cpp log_output.cpp metrics.cpp plugin_options.cpp process_metrics.cpp services.cpp manifest_check.cpp loader.cpp command_line.cpp
-          config_checks.cpp config_values.cpp key_source.cpp lost_settings.cpp secret_options.cpp
+          config_checks.cpp config_values.cpp etcd_metrics.cpp key_source.cpp lost_settings.cpp secret_options.cpp
           ${CMAKE_CURRENT_BINARY_DIR}/config_schema.cpp
   LINK kvstore_base kvstore_sdk kvstore_plugin PCH json)
 target_include_directories(kvstore_host PUBLIC ${CMAKE_SOURCE_DIR})
@@ -30,6 +30,7 @@ target_link_libraries(kvstore_host PRIVATE nlohmann_json::nlohmann_json valijson
 target_link_libraries(kvstore_host PUBLIC kvstore_secret_file)
 add_subdirectory(tls)
 add_subdirectory(daemon)
+add_subdirectory(etcd)
 # gcc 12 sees uninitialised members inside std::regex, which valijson uses, when sanitizers are on.
 target_compile_options(kvstore_host PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
 kvs_optimise_lightly(kvstore_host)

@@ -37,6 +37,8 @@ constexpr Flag kFlags[] = {
      "Port of the HTTP API; overrides the port in its address"},
     {"--grpc-port", "KVSTORE_GRPC_PORT", nullptr, "PORT",
      "Serve etcd's API and the native gRPC API on this port, on the host of the HTTP API"},
+    {"--metrics-address", "KVSTORE_METRICS_ADDRESS", "metrics_address", "HOST:PORT",
+     "Serve the probes and /metrics on this address too, without TLS or a user"},
     {"--compatibility", "KVSTORE_COMPATIBILITY", "compatibility", "none|etcd",
      "With etcd: serve gRPC (default port 2379) and keep the history until a client compacts it"},
     {"--data-dir", "KVSTORE_DATA_DIR", "data_dir", "DIR",
@@ -298,13 +300,17 @@ Status read_process_flags(const Settings& settings, CommandLine* out) {
   return invalid("--watch-config needs --config with a regular file");
 }
 
-Result<CommandLine> build(const Settings& settings, const std::string& program_dir) {
+Result<CommandLine> build(const std::vector<Preset>& presets, const Settings& settings,
+                          const std::string& program_dir) {
   CommandLine out;
   Result<Action> action = chosen_action(settings);
   if (!action) return action.status();
   out.action = *action;
 
   ConfigBuilder builder;
+  for (const auto& [source, key, json] : presets) {
+    if (Status status = builder.set(source, key, json); !status.ok()) return status;
+  }
   if (auto file = settings.find(flag("--config"))) {
     Status status = builder.add_file(file->value);
     if (!status.ok()) return Status(status.code(), file->source + ": " + status.message());
@@ -336,6 +342,14 @@ Result<CommandLine> build(const Settings& settings, const std::string& program_d
 Result<CommandLine> parse_command_line(const std::vector<std::string>& arguments,
                                        const Environment& environment,
                                        const std::string& program_dir, const std::string& version) {
+  return parse_after_presets({}, arguments, environment, program_dir, version);
+}
+
+Result<CommandLine> parse_after_presets(const std::vector<Preset>& presets,
+                                        const std::vector<std::string>& arguments,
+                                        const Environment& environment,
+                                        const std::string& program_dir,
+                                        const std::string& version) {
   CLI::App app("kvstore-server: one node of a replicated key-value store", "kvstore-server");
   app.set_version_flag("--version", "kvstore-server " + version);
   app.set_help_flag("--help,-h", "Print this help, then exit");
@@ -358,7 +372,7 @@ Result<CommandLine> parse_command_line(const std::vector<std::string>& arguments
     std::replace(message.begin(), message.end(), '\n', ' ');
     return Status(Code::kInvalid, message + "; see kvstore-server --help");
   }
-  return build(Settings(app, environment), program_dir);
+  return build(presets, Settings(app, environment), program_dir);
 }
 
 void warn_about_variables(const char* const* variables, Config* config) {

@@ -48,6 +48,16 @@ Result<CommandLine> parse_command_line(const std::vector<std::string>& arguments
                                        const Environment& environment,
                                        const std::string& program_dir, const std::string& version);
 
+// A value in JSON for a dotted key, and the name of its source.
+struct Preset {
+  std::string source, key, json;
+};
+// The same, but starts from `presets`.  All other sources override them.
+Result<CommandLine> parse_after_presets(const std::vector<Preset>& presets,
+                                        const std::vector<std::string>& arguments,
+                                        const Environment& environment,
+                                        const std::string& program_dir, const std::string& version);
+
 // Adds a warning to `config` for each unknown KVSTORE_* name in `variables`, a list like environ.
 void warn_about_variables(const char* const* variables, Config* config);
 

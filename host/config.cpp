@@ -176,7 +176,8 @@ Json default_apis() {
 size_t find_api(const Json& apis, std::string_view plugin) {
   const auto matches = [plugin](const Json& api) {
     return base_name(api["plugin"].get<std::string>()) == plugin &&
-           api.value("keyspace", "default") == "default";
+           api.value("keyspace", "default") == "default" &&
+           !is_monitoring(api.value("options", Json::object()).dump());
   };
   size_t i = 0;
   while (i < apis.size() && !matches(apis[i])) ++i;
@@ -198,7 +199,8 @@ void add_api(Json api, Json* apis) {
 }
 
 std::string with_port(const Json& address, uint16_t port) {
-  return sdk::HostPort{parse_address(address.get<std::string>()).value().host, port}.text();
+  const Result<sdk::HostPort> tcp = parse_address(address.get<std::string>());
+  return sdk::HostPort{tcp ? tcp->host : "127.0.0.1", port}.text();
 }
 
 // Adds a gRPC API on the hosts of the HTTP API, unless there is one already.
@@ -334,11 +336,7 @@ ConfigBuilder::~ConfigBuilder() {
   delete document_;
 }
 
-Status ConfigBuilder::add_file(const std::string& name) {
-  Json expanded = name;
-  std::vector<std::string> unused;
-  if (Status status = expand_paths("file", &expanded, &unused); !status.ok()) return status;
-  const std::string path = expanded.get<std::string>();
+Result<std::string> read_config_text(const std::string& path) {
   std::ifstream in(path, std::ios::binary);
   if (!in) {
     Code code = errno == ENOENT ? Code::kNotFound : Code::kIo;
@@ -350,8 +348,18 @@ Status ConfigBuilder::add_file(const std::string& name) {
   text.resize(static_cast<size_t>(in.gcount()));
   if (text.size() > kConfigBytesMax)
     return bad(path, "has more than " + std::to_string(kConfigBytesMax) + " bytes");
-  file_text_ = text;
-  return add_text(path, text);
+  return text;
+}
+
+Status ConfigBuilder::add_file(const std::string& name) {
+  Json expanded = name;
+  std::vector<std::string> unused;
+  if (Status status = expand_paths("file", &expanded, &unused); !status.ok()) return status;
+  const std::string path = expanded.get<std::string>();
+  const Result<std::string> text = read_config_text(path);
+  if (!text) return text.status();
+  file_text_ = *text;
+  return add_text(path, *text);
 }
 
 Status ConfigBuilder::add_text(const std::string& source, std::string_view json) {
@@ -393,9 +401,8 @@ Status ConfigBuilder::set(const std::string& source, const std::string& path,
 Status ConfigBuilder::set_http_port(const std::string& source, uint16_t port) {
   const Json apis = document_->json.value("apis", default_apis());
   const size_t i = find_api(apis, "api-http");
-  std::string host = "127.0.0.1";
-  if (i < apis.size()) host = parse_address(apis[i]["listen"].get<std::string>()).value().host;
-  return set_http_address(source, sdk::HostPort{host, port}.text());
+  return set_http_address(
+      source, with_port((i < apis.size() ? apis[i] : default_apis()[0])["listen"], port));
 }
 
 Status ConfigBuilder::set_http_address(const std::string& source, const std::string& address) {
@@ -437,6 +444,7 @@ Result<Config> ConfigBuilder::finish(const std::string& program_dir) const {
   if (Status status = expand_paths("", &merged, &warnings); !status.ok()) return status;
   Config config = read_config(merged);
   config.warnings = std::move(warnings);
+  add_metrics_api(&config);
   fill_names(&config);
   for (const auto& [key, check] : constraints()) {
     if (Status s = check(config); !s.ok()) return bad(document_->source_of(key), s.message());

@@ -29,6 +29,11 @@ struct ApiChoice {
   std::string keyspace = "default";
 };
 
+// The options of an api-grpc that serves only probes and metrics.
+inline constexpr std::string_view kMonitoringOptions =
+    R"({"monitoring_only": true, "plain": true, "event_loops": 1, "work_threads": 1,
+        "max_connections": 256, "max_request_bytes": 1024, "max_memory_bytes": 67108864})";
+
 struct RaftConfig {
   uint64_t heartbeat_ms = 100;
   uint64_t election_timeout_ms = 700;
@@ -86,6 +91,7 @@ struct LimitsConfig {
   uint64_t forwarded_requests_max = 8'192;
   uint64_t forwarded_bytes_max = 256 << 20;
   uint64_t disk_reserve_bytes = 256 << 20;
+  uint64_t quota_bytes = 0;
   uint64_t keyspace_cache_percent = 10;
 };
 
@@ -129,6 +135,7 @@ struct Config {
   std::string compatibility = "none";
   std::string bind_address = "127.0.0.1:7001";
   std::string advertise_address;  // empty: bind_address
+  std::string metrics_address;    // finish() adds it to `apis`
   std::string data_dir;           // never empty after finish()
   bool bootstrap = false;
   std::vector<std::string> peers;
@@ -198,6 +205,9 @@ class ConfigBuilder {
   Document* document_;
   std::string file_text_;
 };
+
+// Reads a configuration file.  Returns kNotFound or kIo if that fails.
+Result<std::string> read_config_text(const std::string& path);
 
 // Returns the complete configuration as indented JSON, as printed by --print-config.
 std::string to_json(const Config& config);

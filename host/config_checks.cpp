@@ -4,6 +4,7 @@
 
 #include <kvstore/sdk/text/keyspace_name.hpp>
 
+#include "host/json_check.hpp"
 #include "host/key_source.hpp"
 #include "host/log_levels.hpp"
 
@@ -15,18 +16,18 @@ Status check_address(const std::string& pointer, const std::string& text) {
   return parsed ? Status() : bad(pointer, parsed.status().message());
 }
 
-bool is_wildcard(const std::string& host) {
-  return host == "0.0.0.0" || host == "::";
+bool is_unix_socket(const std::string& address) {
+  return address.starts_with(sdk::kUnixPrefix);
 }
 
-bool is_loopback(const std::string& host) {
-  return host == "localhost" || host == "::1" || host.starts_with("127.");
+bool is_option_on(const std::string& options_json, const char* name) {
+  return Json::parse(options_json).value(name, Json()) == true;
 }
 
 Status check_advertised(const std::string& pointer, const std::string& text) {
   if (Status status = check_address(pointer, text); !status.ok()) return status;
   sdk::HostPort address = parse_address(text).value();
-  if (is_wildcard(address.host) || address.port == 0) {
+  if (address.is_wildcard() || address.port == 0) {
     return bad(pointer,
                '"' + text +
                    "\" is not an address that others can connect to; use a specific host and port");
@@ -35,7 +36,7 @@ Status check_advertised(const std::string& pointer, const std::string& text) {
 }
 
 Status check_reachable(const Config& c) {
-  if (c.advertise_address.empty() && is_wildcard(parse_address(c.bind_address).value().host)) {
+  if (c.advertise_address.empty() && parse_address(c.bind_address).value().is_wildcard()) {
     return bad("/bind_address", '"' + c.bind_address +
                                     "\" listens on every address; set advertise_address to the one "
                                     "that other nodes should use");
@@ -68,7 +69,8 @@ Status check_apis(const Config& c) {
   for (size_t i = 0; i < c.apis.size(); ++i) {
     const ApiChoice& api = c.apis[i];
     const std::string pointer = "/apis/" + std::to_string(i);
-    if (parse_address(api.listen).value().port != 0 && !listeners.insert(api.listen).second) {
+    const bool is_fixed = is_unix_socket(api.listen) || parse_address(api.listen).value().port != 0;
+    if (is_fixed && !listeners.insert(api.listen).second) {
       return bad(pointer + "/listen",
                  '"' + api.listen + "\" is already in use; choose another port");
     }
@@ -111,11 +113,18 @@ Status check_zones(const Config& c) {
   return bad("/leader_zones", "is set, but this node has no zone; set zone or --zone");
 }
 
+Status check_quota(const Config& c) {
+  if (c.limits.quota_bytes == 0 || c.compatibility == "etcd") return Status();
+  return bad("/limits/quota_bytes",
+             "raises an alarm that only etcd's API can clear; add --compatibility etcd");
+}
+
 constexpr Constraint kConstraints[] = {{"bind_address", check_reachable},
                                        {"leader_zones", check_zones},
                                        {"initial_members", check_bootstrap},
                                        {"encryption", check_old_key},
                                        {"apis", check_apis},
+                                       {"limits", check_quota},
                                        {"tls", [](const Config& c) { return check_tls(c.tls); }},
                                        {"raft", check_raft}};
 
@@ -132,13 +141,18 @@ Status check_each(const Config& c) {
   if (!c.advertise_address.empty()) {
     if (Status s = check_advertised("/advertise_address", c.advertise_address); !s.ok()) return s;
   }
+  if (!c.metrics_address.empty()) {
+    if (Status s = check_address("/metrics_address", c.metrics_address); !s.ok()) return s;
+  }
   for (size_t i = 0; i < c.peers.size(); ++i) {
     if (Status s = check_advertised("/peers/" + std::to_string(i), c.peers[i]); !s.ok()) return s;
   }
   if (Status s = check_initial_members(c.initial_members); !s.ok()) return s;
   for (size_t i = 0; i < c.apis.size(); ++i) {
     const std::string pointer = "/apis/" + std::to_string(i);
-    if (Status s = check_address(pointer + "/listen", c.apis[i].listen); !s.ok()) return s;
+    if (!is_unix_socket(c.apis[i].listen)) {
+      if (Status s = check_address(pointer + "/listen", c.apis[i].listen); !s.ok()) return s;
+    }
     if (c.apis[i].advertise.empty()) continue;
     if (Status s = check_advertised(pointer + "/advertise", c.apis[i].advertise); !s.ok()) return s;
   }
@@ -151,6 +165,17 @@ std::span<const Constraint> constraints() {
   return kConstraints;
 }
 
+bool is_monitoring(const std::string& options_json) {
+  return is_option_on(options_json, "monitoring_only");
+}
+
+// The key is cleared, so that the output of --print-config does not add the API again.
+void add_metrics_api(Config* c) {
+  if (c->metrics_address.empty()) return;
+  c->apis.push_back({"metrics", "api-grpc", std::exchange(c->metrics_address, ""), "",
+                     std::string(kMonitoringOptions)});
+}
+
 void fill_names(Config* c) {
   for (ApiChoice& api : c->apis) {
     if (api.name.empty()) api.name = base_name(api.plugin);
@@ -158,12 +183,15 @@ void fill_names(Config* c) {
 }
 
 void add_warnings(Config* c) {
-  if (c->tls.mode(KVS_TLS_CLIENTS) == KVS_TLS_REQUIRED) return;
+  const bool needs_tls = c->tls.mode(KVS_TLS_CLIENTS) == KVS_TLS_REQUIRED;
   for (const ApiChoice& api : c->apis) {
-    if (!is_loopback(parse_address(api.listen).value().host)) {
-      c->warnings.push_back("API " + api.name + " listens on " + api.listen +
-                            " without TLS or authentication: anyone who can reach it can read and "
-                            "change everything");
+    if (is_monitoring(api.options_json) || (needs_tls && !is_option_on(api.options_json, "plain")))
+      continue;
+    if (!is_unix_socket(api.listen) && !parse_address(api.listen).value().is_loopback()) {
+      c->warnings.push_back(
+          "API " + api.name + " listens on " + api.listen +
+          " without TLS: anyone who can reach it can read and change everything, unless auth is "
+          "on, and then passwords from other machines are refused");
     }
   }
 }

@@ -30,4 +30,9 @@ void fill_names(Config* c);
 // Warns about APIs that are open to the network.
 void add_warnings(Config* c);
 
+// Returns true for the options of an API that serves only probes and metrics.
+bool is_monitoring(const std::string& options_json);
+// Turns metrics_address into such an API.
+void add_metrics_api(Config* config);
+
 }  // namespace kvstore::host

@@ -68,6 +68,7 @@ void limits_fields(Visit&& visit, Limits& c) {
   visit("forwarded_requests_max", c.forwarded_requests_max);
   visit("forwarded_bytes_max", c.forwarded_bytes_max);
   visit("disk_reserve_bytes", c.disk_reserve_bytes);
+  visit("quota_bytes", c.quota_bytes);
   visit("keyspace_cache_percent", c.keyspace_cache_percent);
 }
 
@@ -112,6 +113,7 @@ void top_fields(Visit&& visit, Top& c) {
   visit("compatibility", c.compatibility);
   visit("bind_address", c.bind_address);
   visit("advertise_address", c.advertise_address);
+  visit("metrics_address", c.metrics_address);
   visit("data_dir", c.data_dir);
   visit("bootstrap", c.bootstrap);
   visit("peers", c.peers);

@@ -54,12 +54,6 @@ std::map<std::string, Json> default_settings() {
   return settings_of(Json::parse(to_json(Config())));
 }
 
-// Kubernetes sets such variables for each service whose name begins with "kvstore".
-bool describes_service(const std::string& name, std::string_view value) {
-  return name == "PORT" || value.starts_with("tcp://") || name.ends_with("SERVICE_HOST") ||
-         name.find("SERVICE_PORT") != name.npos || name.find("_TCP") != name.npos;
-}
-
 // `name` and `known` are without the prefix.
 std::string advice_for_variable(const std::string& name, std::vector<std::string> known) {
   std::map<std::string, std::string> keys;  // "AUTH_REQUIRED": "auth.required"
@@ -77,6 +71,11 @@ std::string advice_for_variable(const std::string& name, std::vector<std::string
 }
 
 }  // namespace
+
+bool describes_service(const std::string& name, std::string_view value) {
+  return name == "PORT" || value.starts_with("tcp://") || name.ends_with("SERVICE_HOST") ||
+         name.find("SERVICE_PORT") != name.npos || name.find("_TCP") != name.npos;
+}
 
 bool is_protection(const std::string& key) {
   return key == "auth.required" || key.starts_with("tls.") || key == "encryption.key" ||

@@ -27,4 +27,7 @@ std::vector<std::string> swallowed_keys(const std::string& key, const std::strin
 std::vector<std::string> unknown_variables(const char* const* variables,
                                            std::vector<std::string> known);
 
+// Returns true for a variable that Kubernetes sets for a service.  `name` lacks its first word.
+bool describes_service(const std::string& name, std::string_view value);
+
 }  // namespace kvstore::host

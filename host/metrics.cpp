@@ -17,6 +17,7 @@
 #include <prometheus/registry.h>
 #include <prometheus/text_serializer.h>
 
+#include "host/etcd_metrics.hpp"
 #include "host/log_output.hpp"
 #include "host/process_metrics.hpp"
 
@@ -148,6 +149,7 @@ struct Metrics::Impl {
   kvs_metrics table{};
   prometheus::Registry registry;
   ProcessCollector process;
+  bool has_etcd_names = false;
   std::string keyspace;  // empty in the registry of the process
   std::mutex mutex;      // guards the following
   std::map<std::string, Family> families;
@@ -239,7 +241,8 @@ std::string text_of(const char* s) {
 
 }  // namespace
 
-Metrics::Metrics() : impl_(std::make_unique<Impl>()) {
+Metrics::Metrics(bool has_etcd_names) : impl_(std::make_unique<Impl>()) {
+  impl_->has_etcd_names = has_etcd_names;
   impl_->table.struct_size = sizeof impl_->table;
   impl_->table.ctx = impl_.get();
   impl_->table.series = [](void* ctx, uint32_t kind, const char* name, const char* help,
@@ -280,6 +283,7 @@ std::shared_ptr<const Metrics> Metrics::add_keyspace(const std::string& name) co
 std::string Metrics::expose() const {
   std::vector<prometheus::MetricFamily> all;
   impl_->collect(&all);
+  if (impl_->has_etcd_names) add_etcd_metrics(&all);
   for (const auto& keyspace : impl_->live_keyspaces()) keyspace->impl_->collect(&all);
   if (impl_->keyspace.empty()) std::ranges::move(impl_->process.Collect(), std::back_inserter(all));
   std::erase_if(all, [](const prometheus::MetricFamily& family) { return family.metric.empty(); });

@@ -14,7 +14,7 @@ namespace kvstore::host {
 // Lifecycle: outlives every user of table().  Concurrency: [any-thread].
 class Metrics {
  public:
-  Metrics();
+  explicit Metrics(bool has_etcd_names = false);
   ~Metrics();
 
   // The extension "kvstore.host.metrics/1".

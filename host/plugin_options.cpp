@@ -189,6 +189,21 @@ Result<std::vector<PluginOptions>> plugin_options(Config* config, Loader* loader
   return all;
 }
 
+void add_compatibility_defaults(Config* config, Loader* loader) {
+  if (config->compatibility == "none") return;
+  const Result<std::vector<PluginOptions>> all = plugin_options(config, loader);
+  if (!all) return;  // the caller reports this when it loads the plugin
+  for (const PluginOptions& plugin : *all) {
+    Json options = Json::parse(*plugin.options_json);
+    each_option(plugin, [&](const std::string& name, const Json& option) {
+      const auto defaults = option.find("x-compatibility");
+      if (defaults != option.end() && defaults->contains(config->compatibility))
+        options.emplace(name, defaults->at(config->compatibility));
+    });
+    *plugin.options_json = options.dump();
+  }
+}
+
 void add_defaults(const std::vector<PluginOptions>& all) {
   for (const PluginOptions& plugin : all) {
     Json options = Json::parse(*plugin.options_json);

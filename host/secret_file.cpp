@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <fmt/core.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 namespace kvstore::host {
@@ -17,12 +18,22 @@ Status unreadable(const std::string& path) {
           fmt::format("{} cannot be read: {}", path, std::strerror(errno))};
 }
 
-Result<Secret> read_if_private(int fd, const std::string& path) {
+bool is_on_read_only_mount(int fd) {
+  struct statvfs mount {};
+  return ::fstatvfs(fd, &mount) == 0 && (mount.f_flag & ST_RDONLY) != 0;
+}
+
+Result<Secret> read_if_private(int fd, const std::string& path, bool is_lenient,
+                               std::vector<std::string>* warnings) {
   struct stat status {};
   if (::fstat(fd, &status) != 0) return unreadable(path);
   if (!S_ISDIR(status.st_mode) && (status.st_mode & (S_IROTH | S_IWOTH)) != 0) {
-    return invalid(fmt::format("{0} is accessible to other users (mode {1:04o}): run chmod 600 {0}",
-                               path, status.st_mode & 0777));
+    const bool is_fixed = warnings != nullptr && is_on_read_only_mount(fd);
+    std::string problem = fmt::format(
+        "{} is accessible to other users (mode {:04o}): {}", path, status.st_mode & 0777,
+        is_fixed ? "mount it with mode 0600 or 0640" : "run chmod 600 " + path);
+    if (!is_fixed && !is_lenient) return invalid(problem);
+    warnings->push_back(std::move(problem));
   }
   return Secret::read(fd, path);
 }
@@ -65,11 +76,16 @@ Result<std::string> resolve_file_name(const std::string& name) {
 }
 
 Result<Secret> read_secret_file(const std::string& name) {
+  return read_key_file(name, /*is_lenient=*/false, nullptr);
+}
+
+Result<Secret> read_key_file(const std::string& name, bool is_lenient,
+                             std::vector<std::string>* warnings) {
   const Result<std::string> path = resolve_file_name(name);
   if (!path) return path.status();
   const int fd = ::open(path->c_str(), O_RDONLY | O_CLOEXEC | O_NOCTTY);
   if (fd < 0) return unreadable(*path);
-  Result<Secret> secret = read_if_private(fd, *path);
+  Result<Secret> secret = read_if_private(fd, *path, is_lenient, warnings);
   ::close(fd);
   return secret;
 }

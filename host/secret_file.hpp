@@ -41,4 +41,9 @@ Result<std::string> resolve_file_name(const std::string& name);
 // Errors name the path and never the content.  NOT_FOUND if the file does not exist.
 Result<Secret> read_secret_file(const std::string& name);
 
+// The same, but adds a warning instead of refusing the file if it is on a read-only mount, where
+// its mode cannot be changed, or if `is_lenient`.
+Result<Secret> read_key_file(const std::string& name, bool is_lenient,
+                             std::vector<std::string>* warnings);
+
 }  // namespace kvstore::host

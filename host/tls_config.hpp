@@ -18,16 +18,30 @@ struct TlsConfig {
   std::string clients = "auto";
   std::string client_certificate = "optional";
   std::vector<std::string> peer_names, client_names;
+  std::string api_cert_file, api_key_file;
+  bool self_signed_api = false, self_signed_peers = false;
+  bool unnamed_peers = false;
+  bool certificate_users = true;
+  bool allow_readable_keys = false;
+  std::vector<std::string> cipher_suites;
   std::string min_version = "1.2";
   uint64_t reload_ms = 10'000;
 
   bool has_files() const { return !dir.empty() || !cert_file.empty(); }
+  bool has_certificate(uint32_t role) const {
+    return has_files() ||
+           (role == KVS_TLS_PEERS ? self_signed_peers : self_signed_api || !api_cert_file.empty());
+  }
+  // Returns true if clients are asked for a certificate.
+  bool asks_clients() const {
+    return client_certificate != "off" && (has_files() || !client_ca_file.empty());
+  }
 
   // Returns the mode in effect for KVS_TLS_CLIENTS or KVS_TLS_PEERS.
   uint32_t mode(uint32_t role) const {
     if (role != KVS_TLS_CLIENTS && role != KVS_TLS_PEERS) return KVS_TLS_OFF;
     const std::string& name = role == KVS_TLS_PEERS ? peers : clients;
-    if (name == "off" || (name == "auto" && !has_files())) return KVS_TLS_OFF;
+    if (name == "off" || (name == "auto" && !has_certificate(role))) return KVS_TLS_OFF;
     return name == "optional" ? KVS_TLS_OPTIONAL : KVS_TLS_REQUIRED;
   }
   bool is_on() const {
@@ -49,6 +63,14 @@ void tls_fields(Visit&& visit, Tls& c) {
   visit("client_certificate", c.client_certificate);
   visit("peer_names", c.peer_names);
   visit("client_names", c.client_names);
+  visit("api_cert_file", c.api_cert_file);
+  visit("api_key_file", c.api_key_file);
+  visit("self_signed_api", c.self_signed_api);
+  visit("self_signed_peers", c.self_signed_peers);
+  visit("unnamed_peers", c.unnamed_peers);
+  visit("certificate_users", c.certificate_users);
+  visit("allow_readable_keys", c.allow_readable_keys);
+  visit("cipher_suites", c.cipher_suites);
   visit("min_version", c.min_version);
   visit("reload_ms", c.reload_ms);
 }

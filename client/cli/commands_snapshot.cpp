@@ -271,10 +271,7 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
     print_json(document, io.out);
   } else {
     io.out << "OK " << summary_of(reader, io) << " in " << escape(path) << '\n'
-           << next_step(
-                  options, *revision,
-                  "Start kvstore-server with --bootstrap on this data directory to create the "
-                  "new cluster.")
+           << next_step(options, *revision, kStartAfterRestore)
            << "Then take a new backup: restoring this one again needs a larger --revision-gap.\n";
     if (*key) io.out << "The copy is encrypted: set encryption.restore_key to its key.\n";
   }

@@ -104,9 +104,7 @@ int restore_etcd_file(const Options& options, const std::string& source, const s
                         count_text(summary.keys, "key", io.out_is_terminal),
                         count_text(summary.leases, "lease", io.out_is_terminal),
                         count_text(summary.users, "user", io.out_is_terminal), escape(path))
-         << next_step(options, *revision,
-                      "Start kvstore-server with --bootstrap on this data directory to create the "
-                      "new cluster.");
+         << next_step(options, *revision, kStartAfterRestore);
   if (*revision == summary.revision) {
     io.out << "If clients have seen a later revision of etcd, first restore again with --force "
               "--revision-gap "

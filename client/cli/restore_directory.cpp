@@ -203,6 +203,7 @@ Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan) {
   if (plan.drops_users) document["drop_users"] = true;
   if (plan.if_new) document["if_new"] = true;
   if (plan.is_chosen) document["chosen"] = true;
+  if (plan.is_of_etcd_member) document["etcd_member"] = true;
   if (plan.moment_revision != 0)
     document["moment"] = {{"revision", plan.moment_revision}, {"time_ms", plan.moment_time_ms}};
   const std::string changes = (dir / wire::kRestoreChangesName).string();
@@ -248,7 +249,11 @@ Status place_etcd_state(etcd::State* state, const seal::KeyPtr& key,
   });
   Status status = fingerprint.status();
   if (status.ok() && encrypter) status = output_status(file.write(encrypter->finish()));
-  if (status.ok()) status = write_plan(dir, {*fingerprint, revision});
+  if (!status.ok()) return status;
+  status = write_plan(dir, {.fingerprint = *fingerprint,
+                            .revision = revision,
+                            .moment_revision = state->summary().revision,
+                            .is_of_etcd_member = !state->file().is_snapshot()});
   return status.ok() ? output_status(file.commit(/*replace=*/true)) : status;
 }
 

@@ -23,6 +23,10 @@ Status make_directories(const std::filesystem::path& dir);
 // Returns the first revision of the new cluster.  `newest` is the newest revision of the old one.
 Result<uint64_t> new_revision(const Options& options, uint64_t newest);
 
+inline constexpr char kStartAfterRestore[] =
+    "Start kvstore-server with --bootstrap on this data directory to create the new cluster. "
+    "kvstore-etcd needs --initial-cluster-state new, its default.";
+
 // Returns two lines: the first revision, and how to go on.  `for_cluster` is the latter for a new
 // cluster.
 std::string next_step(const Options& options, uint64_t revision, const std::string& for_cluster);
@@ -41,6 +45,7 @@ struct RestorePlan {
   // Of several initial members, the one with the newest moment restores its files.
   uint64_t moment_revision = 0, moment_time_ms = 0;
   bool is_chosen = false;  // the operator named the moment, so a newer one must not replace it
+  bool is_of_etcd_member = false;  // another member's database may be newer
 };
 
 // Call it after writing the changes, and before writing the snapshot file.  If the plan has no

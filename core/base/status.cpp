@@ -122,6 +122,8 @@ std::string_view reason_json(Reason reason) {
       return R"({"code":"mirror_diverged"})";
     case Reason::kMirrorRunning:
       return R"({"code":"mirror_running"})";
+    case Reason::kCorruptAlarm:
+      return R"({"code":"corrupt_alarm"})";
     case Reason::kNone:
     case Reason::kTooManyLeases:
     case Reason::kMarkedDamaged:

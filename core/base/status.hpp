@@ -85,6 +85,7 @@ enum class Reason : uint8_t {
   kMirrorChanged = 34,       // CONFLICT: a mirror's step was made for another role or position
   kMirrorDiverged = 35,      // CONFLICT: a standby has other data than its source
   kMirrorRunning = 36,       // CONFLICT: a standby has another mirror
+  kCorruptAlarm = 37,        // UNSUPPORTED: a write while the alarm CORRUPT is active
 };
 
 // Returns the document that reports a reason to API plugins, such as {"code":"too_stale"}.  It is

@@ -35,7 +35,7 @@ struct ChangePosition {
 // The feature level of a new cluster.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
 // The highest feature level that this build supports.
-inline constexpr uint32_t kFeatureLevelMax = 12;
+inline constexpr uint32_t kFeatureLevelMax = 13;
 // The feature level that added what etcd's API needs.  README.md lists the changes.
 inline constexpr uint32_t kEtcdLevel = 5;
 // The feature level that added access control.
@@ -52,6 +52,8 @@ inline constexpr uint32_t kKeyspacesLevel = 10;
 inline constexpr uint32_t kMirrorLevel = 11;
 // Each version of a key has its origin, which thus outlives a compaction.
 inline constexpr uint32_t kVersionOriginLevel = 12;
+// The feature level that adds alarms and shared leases.
+inline constexpr uint32_t kAlarmsLevel = 13;
 
 // The time and the author of a change.  It is only information: no outcome may depend on it.
 struct Origin {
@@ -284,6 +286,7 @@ struct Compact {
 struct LeaseGrant {
   uint64_t id = 0;
   uint64_t ttl_ms = 0;
+  bool shared = false;  // see LeaseRecord; needs kAlarmsLevel
   bool operator==(const LeaseGrant&) const = default;
 };
 
@@ -315,6 +318,7 @@ struct LeaseChange {
   uint64_t ttl_ms = 0;  // 0: removed
   bool ending = false;  // keys remain, so LeaseEnd must be repeated
   uint64_t owner = 0;   // the user who granted it; 0: none
+  bool shared = false;
   bool operator==(const LeaseChange&) const = default;
 };
 
@@ -388,9 +392,26 @@ struct MirrorCommand {
   bool operator==(const MirrorCommand&) const = default;
 };
 
-using Command = std::variant<Txn, UploadPart, UploadAbort, SweepUploads, Checkpoint, Compact,
-                             LeaseGrant, LeaseEnd, RaiseLevel, BumpRevision, auth::Change,
-                             NamespaceChange, CatalogChange, StoreQuota, MirrorCommand>;
+struct Alarm {
+  enum class Kind : uint8_t { kNoSpace = 1, kCorrupt = 2 };
+  Kind kind = Kind::kNoSpace;
+  uint64_t member = 0;  // only a label: an alarm affects the whole store
+  bool is_known() const { return kind == Kind::kNoSpace || kind == Kind::kCorrupt; }
+  auto operator<=>(const Alarm&) const = default;
+};
+
+// Raises or clears an alarm (records/alarms.hpp).  Needs kAlarmsLevel.  The result has `succeeded`
+// set if that is a change.
+struct AlarmChange {
+  Alarm alarm;
+  bool is_active = false;
+  bool operator==(const AlarmChange&) const = default;
+};
+
+using Command =
+    std::variant<Txn, UploadPart, UploadAbort, SweepUploads, Checkpoint, Compact, LeaseGrant,
+                 LeaseEnd, RaiseLevel, BumpRevision, auth::Change, NamespaceChange, CatalogChange,
+                 StoreQuota, MirrorCommand, AlarmChange>;
 
 struct OpResult {
   Op::Kind kind = Op::Kind::kPut;

@@ -10,7 +10,7 @@ kvs_library(kvstore_node
           maintenance/compaction.cpp maintenance/hash_comparer.cpp maintenance/history_compactor.cpp
           maintenance/history_retention.cpp maintenance/log_compactor.cpp
           maintenance/periodic_tasks.cpp maintenance/snapshot_transfers.cpp
-          maintenance/state_hashes.cpp
+          maintenance/state_hashes.cpp maintenance/alarm_verbs.cpp
           members/auto_membership.cpp members/bootstrap.cpp members/dialer.cpp
           members/foreign_claim.cpp members/formation.cpp members/leadership_transfer.cpp
           members/level_raiser.cpp members/member_changes.cpp members/membership_manager.cpp
@@ -18,7 +18,7 @@ kvs_library(kvstore_node
           reads/freshness.cpp reads/leadership_clock.cpp reads/read_table.cpp reads/reads.cpp
           requests/disk_reserve.cpp requests/forward_table.cpp requests/forwarder.cpp
           requests/held_calls.cpp requests/leader_check.cpp
-          requests/level_check.cpp requests/log_clock.cpp
+          requests/level_check.cpp requests/log_clock.cpp requests/quota.cpp
           requests/proposal_table.cpp requests/proposer.cpp requests/router.cpp
           status/health.cpp status/member_stats.cpp status/recent_events.cpp
           status/status_report.cpp

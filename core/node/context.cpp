@@ -31,6 +31,7 @@ Context::Context(Options options, Identity identity, raft::Restored restored,
   identity_.zone = options_.zone;
   identity_.version_min = std::max(wire::kVersionMin, applied.feature_level);
   set_applied(applied);
+  earlier_compaction_ = applied.compacted_revision;
 }
 
 bool Context::is_empty() const {
@@ -55,6 +56,8 @@ Status Context::send_frame(raft::NodeId to, std::string frame) const {
 }
 
 void Context::set_applied(const AppliedReport& report) {
+  if (report.compacted_revision != applied_.compacted_revision)
+    earlier_compaction_ = applied_.compacted_revision;
   applied_ = report;
   applied_.leases = {};
   limit_appends();

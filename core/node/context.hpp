@@ -72,6 +72,8 @@ class Context {
   const raft::RaftNode& raft() const { return raft_; }
   const Membership& membership() const { return membership_; }  // of raft().configuration()
   const AppliedReport& applied() const { return applied_; }     // without the lease changes
+  // The compacted revision before the last compaction, if this process has applied one.
+  uint64_t earlier_compaction() const { return earlier_compaction_; }
   // True in `default`, if this build supports keyspaces.
   bool has_catalog() const {
     return options_.group == 0 && options_.feature_level_max >= kv::kKeyspacesLevel;
@@ -139,6 +141,7 @@ class Context {
   CatalogPtr catalog_ = std::make_shared<const Catalog>();
   const std::shared_ptr<void> catalog_change_token_ = std::make_shared<char>();
   Counters counters_;
+  uint64_t earlier_compaction_ = 0;
   uint64_t backup_time_ms_ = 0;
   bool is_host_only_ = false;
   bool installing_ = false;

@@ -105,9 +105,9 @@ Status validate_handshake(const Identity& self, const Membership& membership,
   }
   if (membership.admission_for(remote.name, remote.raft_address) == nullptr &&
       !policy.admits(remote.name)) {
-    return {Code::kNotFound,
-            fmt::format("'{}' is not admitted yet: add it with POST /api/v1/cluster/nodes",
-                        remote.name)};
+    return {Code::kNotFound, fmt::format("'{}' is not admitted yet: add it with POST "
+                                         "/api/v1/cluster/nodes, or 'etcdctl member add'",
+                                         remote.name)};
   }
   return Status();
 }

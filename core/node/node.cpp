@@ -71,6 +71,8 @@ std::vector<Verb> Node::group_verbs() {
        bind_front(&HistoryCompactor::bump_revision, &history_)},
       {"admin.raise-level", Verb::kLeader, bind_front(&LevelRaiser::raise, &level_)},
       {"admin.hash", Verb::kLeader, bind_front(&HashComparer::compare, &hashes_)},
+      {"alarm.raise", Verb::kLeader, bind_front(&AlarmVerbs::raise, &alarms_)},
+      {"alarm.clear", Verb::kLeader, bind_front(&AlarmVerbs::clear, &alarms_)},
       {kHashAtVerb, Verb::kPeer, bind_front(&HashComparer::hash_at, &hashes_)},
       {kSessionsVerb, Verb::kPeer, bind_front(&SessionSharing::receive, &sessions_)},
       // The access check before this handler is the verb's only purpose.
@@ -153,6 +155,18 @@ void Node::control(ControlPtr control) {
   router_.control(std::move(control));
 }
 
+void Node::ping(raft::NodeId member, uint64_t deadline_ms, std::function<void()> on_response) {
+  if (failed() || ctx_.draining() || ctx_.removed()) return;
+  auto ask = std::make_unique<Control>();
+  ask->verb = kMemberHealthVerb;
+  ask->deadline_ms = deadline_ms;
+  ask->may_forward = false;
+  ask->done = Completion<ControlOutcome>([done = std::move(on_response)](ControlOutcome&& outcome) {
+    if (!outcome.json.empty()) done();
+  });
+  forwarder_.ask_member(member, std::move(ask));
+}
+
 // ---- transport
 
 void Node::on_message(raft::NodeId from, const SharedBytes& payload) {
@@ -184,7 +198,7 @@ void Node::on_message(raft::NodeId from, const SharedBytes& payload) {
 void Node::on_connected(raft::NodeId peer) {
   discovery_.peers.set_connected(peer, true);
   if (is_provisional(peer)) return;
-  discovery_.peers.on_heard(peer, ctx_.now_ms());
+  discovery_.peers.on_connected(peer, ctx_.now_ms());
   events_.on_connection(peer, true);
   sessions_.on_connected(peer);
   topology_.on_connected(peer);
@@ -269,6 +283,7 @@ void Node::on_applied(const AppliedReport& report) {
 
 // The steps that applied entries and an installed snapshot have in common.
 void Node::record_applied(const AppliedReport& report) {
+  health_.log_alarms(report.alarms);
   ctx_.set_applied(report);
   reserve_.on_applied();
   count_unapplied_bytes();

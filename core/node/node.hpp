@@ -23,6 +23,7 @@
 #include "node/keyspaces/topology_publisher.hpp"
 #include "node/leases/lease_clock.hpp"
 #include "node/leases/leases.hpp"
+#include "node/maintenance/alarm_verbs.hpp"
 #include "node/maintenance/compaction.hpp"
 #include "node/maintenance/hash_comparer.hpp"
 #include "node/maintenance/history_compactor.hpp"
@@ -133,6 +134,9 @@ class Node {
   // Replaces Options::history and Options::membership.
   void set_policies(const HistoryLimits& history, const MembershipPolicy& membership);
 
+  // Sends a request without effect to a member. Calls `on_response` if it responds in time.
+  void ping(raft::NodeId member, uint64_t deadline_ms, std::function<void()> on_response);
+
   // Performs the effects of all calls since the last flush().
   void flush();
 
@@ -159,6 +163,7 @@ class Node {
   uint64_t backup_time_ms() const { return ctx_.backup_time_ms(); }
   raft::LogId state_durable() const { return log_.state_durable(); }
   uint64_t free_bytes() const { return reserve_.free_bytes(); }  // UINT64_MAX: unknown
+  QuotaUsage quota_usage() const { return status_.quota_usage(); }
 
  private:
   std::vector<Verb> verbs();
@@ -207,6 +212,7 @@ class Node {
   SnapshotTransfers snapshots_{ctx_, compaction_};
   HistoryCompactor history_{ctx_, proposer_, reserve_};
   HashComparer hashes_{ctx_, proposer_, forwarder_};
+  AlarmVerbs alarms_{proposer_, forwarder_};
   PeriodicTasks tasks_{ctx_, proposer_};
   SessionSharing sessions_{ctx_, forwarder_};
 

@@ -3,6 +3,8 @@
 #include <atomic>
 #include <mutex>
 
+#include <kvstore/sdk/text/host_port.hpp>
+
 #include <fmt/format.h>
 
 #include "base/log.hpp"
@@ -348,7 +350,9 @@ Status Server::Impl::start_apis() {
     std::string advertise = advertised_address(use, identity.raft_address);
     Result<std::string> bound = apis[i].bound_address();
     if (!bound) return with_role("api", use.plugin, bound.status());
-    if (advertise.empty() || port_of(advertise) == "0") {
+    if (advertise.empty() && bound->starts_with(sdk::kUnixPrefix)) {
+      advertise = *bound;
+    } else if (advertise.empty() || port_of(advertise) == "0") {
       advertise = (advertise.empty() ? host_of(use.listen_address) : host_of(advertise)) + ":" +
                   port_of(*bound);
     }

@@ -73,6 +73,7 @@ struct ServerOptions {
   PluginUse transport;
   std::vector<ApiUse> apis;
   const kvs_metrics* metrics = nullptr;  // may be null
+  bool has_etcd_metrics = false;
   std::function<std::string()> metrics_text;
   // Sets the two members above in the options of another keyspace.  Its series must disappear with
   // the last copy of `metrics_text`.  If empty, such keyspaces have no metrics.

@@ -28,6 +28,7 @@
 #include "base/log.hpp"
 #include "host/command_line.hpp"
 #include "host/daemon/config_watcher.hpp"
+#include "host/daemon/health_reporter.hpp"
 #include "host/daemon/notify.hpp"
 #include "host/daemon/salvage.hpp"
 #include "host/daemon/secrets.hpp"
@@ -42,6 +43,7 @@
 #include "host/tls/service.hpp"
 #include "runtime/audit/log.hpp"
 #include "runtime/data_dir/identity_file.hpp"
+#include "runtime/data_dir/startup_checks.hpp"
 
 namespace kvstore::host {
 namespace {
@@ -51,11 +53,21 @@ constexpr std::chrono::seconds kFinalMessageTimeout{1};
 
 constexpr int kStderrMsMax = 1'000;
 
+Program program;
+Status check_etcd_data(const Config& config) {
+  if (config.compatibility != "etcd") return Status();
+  // kvstore-server must keep opening every directory that it has written.
+  const bool allows_both = std::string_view(program.name) == "kvstore-server";
+  return node::runtime::check_not_of_etcd(config.data_dir, allows_both);
+}
+
+// constant once run_daemon() has set it
+
 // Prints an error and returns `exit_code`.  Drops the message if stderr stays blocked.
 int report_error(const std::string& message, int exit_code) {
   pollfd one{STDERR_FILENO, POLLOUT, 0};
   if (poll(&one, 1, kStderrMsMax) > 0) {
-    std::fprintf(stderr, "%skvstore-server: %s\n", stderr_is_journal() ? "<3>" : "",
+    std::fprintf(stderr, "%s%s: %s\n", stderr_is_journal() ? "<3>" : "", program.name,
                  message.c_str());
   }
   return exit_code;
@@ -176,7 +188,7 @@ void make_private(const std::string& data_dir) {
 }
 
 Result<CommandLine> read_command_line(const std::vector<std::string>& arguments) {
-  return parse_command_line(
+  return program.parse(
       arguments, [](const char* name) -> const char* { return std::getenv(name); },
       program_directory(), with_commit(KVS_VERSION));
 }
@@ -245,46 +257,6 @@ void connect_tls(tls::Service* tls, node::runtime::ServerOptions* options) {
   options->node.certificate_problem = [tls] { return tls->expiry_problem(std::time(nullptr)); };
 }
 
-// Reports the node's health to systemd, and resets systemd's watchdog.  Each report needs a
-// response from the raft thread, so the watchdog expires if that thread hangs.  A missing leader
-// does not make it expire, because a restart would not help.
-class HealthReporter {
- public:
-  HealthReporter(const Notifier& notifier, boost::asio::io_context* loop)
-      : notifier_(notifier), loop_(loop), timer_(*loop) {
-    if (notifier.watchdog()) interval_ = std::min(interval_, *notifier.watchdog() / 4);
-  }
-
-  // Reports periodically while the loop runs.  The server must stop before this object is
-  // destroyed.
-  void start(node::runtime::Server* server) {
-    timer_.expires_after(interval_);
-    timer_.async_wait([this, server](const boost::system::error_code& error) {
-      if (!error) check(server);
-    });
-  }
-
- private:
-  void check(node::runtime::Server* server) {
-    auto control = std::make_unique<node::Control>();
-    control->verb = "health";
-    control->done =
-        node::Completion<node::ControlOutcome>([this, server](node::ControlOutcome&& outcome) {
-          boost::asio::post(*loop_, [this, server, json = std::move(outcome.json)] {
-            // The result is empty if the raft thread has stopped.
-            if (!json.empty()) notifier_.send("WATCHDOG=1\n" + status_line(json));
-            start(server);
-          });
-        });
-    server->control(std::move(control));
-  }
-
-  const Notifier& notifier_;
-  boost::asio::io_context* const loop_;
-  boost::asio::steady_timer timer_;
-  std::chrono::microseconds interval_ = std::chrono::seconds(1);
-};
-
 Status start_server(node::runtime::Server* server, const Notifier& notifier) {
   const StartExtender extender(notifier);
   return server->start();
@@ -306,7 +278,7 @@ int serve(const CommandLine& line, node::runtime::ServerOptions options, tls::Se
   connect_tls(tls, &options);
 
   const Notifier notifier;
-  HealthReporter reporter(notifier, &loop);
+  HealthReporter reporter(notifier, &loop, line.config.compatibility == "etcd");
   std::function<void()> restart;
   options.on_restart_needed = [&] { boost::asio::post(loop, [&] { restart(); }); };
   node::runtime::Server server(std::move(options));
@@ -338,7 +310,7 @@ int serve(const CommandLine& line, node::runtime::ServerOptions options, tls::Se
   }
   // Do not wait for a leader: the first node of a cluster would exceed the start timeout.
   notifier.send("READY=1");
-  if (notifier.enabled()) reporter.start(&server);
+  reporter.start(&server);
   loop.run();
   notifier.send("STOPPING=1\nSTATUS=stopping");
   stop_with_timeout(&server);
@@ -398,6 +370,7 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
   if (Status s = check_no_secret_flags(config, line.flag_keys, loader); !s.ok()) {
     return report_error(s.message(), kExitUsage);
   }
+  add_compatibility_defaults(&config, loader);
   if (Status s = read_option_units(&config, loader); !s.ok()) {
     return report_error(line.config_prefix + s.message(), kExitUsage);
   }
@@ -421,6 +394,8 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
     return 0;
   }
   if (!opens_data) {
+    if (Status s = check_etcd_data(config); !s.ok())
+      return report_error("no setting is wrong, but " + s.message(), 1);
     std::printf("the configuration is valid\n");
     return 0;
   }
@@ -441,6 +416,9 @@ int run(const CommandLine& line, const std::vector<std::string>& arguments) {
   const Config& config = line.config;
   Result<LogLevels> levels = parse_log_levels(config.log_level);
   if (!levels) return report_error(levels.status().message(), kExitUsage);
+  if (line.action == Action::kRun) {
+    if (Status s = check_etcd_data(config); !s.ok()) return report_error(s.message(), 1);
+  }
   // Commands that only print information should not emit routine log lines.
   if (line.action != Action::kRun) levels = parse_log_levels("warn");
   LogOutput log(std::move(*levels), config.node_id);
@@ -455,7 +433,7 @@ int run(const CommandLine& line, const std::vector<std::string>& arguments) {
   if (!config.core_dumps) forbid_core_dumps();
   if (line.action == Action::kRun) warn_if_root();
   if (line.action == Action::kRun) make_private(config.data_dir);
-  Metrics metrics;
+  Metrics metrics(config.compatibility == "etcd");
   tls::Service tls(config.tls, config.cluster_name, config.node_id, metrics.table());
   Services services(KVS_VERSION, &metrics,
                     [](const std::string& instance, Code, const std::string& message) {
@@ -478,7 +456,8 @@ int run(const CommandLine& line, const std::vector<std::string>& arguments) {
 
 }  // namespace
 
-int run_daemon(const std::vector<std::string>& arguments) {
+int run_daemon(const std::vector<std::string>& arguments, const Program& which) {
+  program = which;
   signal(SIGPIPE, SIG_IGN);
   Result<CommandLine> line = read_command_line(arguments);
   if (!line) return report_error(line.status().message(), kExitUsage);

@@ -1,10 +1,17 @@
-// The entry point of kvstore-server.
+// The entry point of kvstore-server and kvstore-etcd.
 #pragma once
 
 #include <string>
 #include <vector>
 
+#include "host/command_line.hpp"
+
 namespace kvstore::host {
+
+struct Program {
+  const char* name = "kvstore-server";
+  decltype(&parse_command_line) parse = parse_command_line;
+};
 
 // Runs the server and returns its exit code:
 // - 0: stopped by SIGTERM or SIGINT.
@@ -12,6 +19,6 @@ namespace kvstore::host {
 // - 2: usage or configuration error.
 //
 // SIGHUP reloads the configuration. docs/configuration.md lists the keys that take effect.
-int run_daemon(const std::vector<std::string>& arguments);
+int run_daemon(const std::vector<std::string>& arguments, const Program& which = {});
 
 }  // namespace kvstore::host

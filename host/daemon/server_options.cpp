@@ -67,6 +67,7 @@ void set_limits(const Config& config, ServerOptions* out) {
   out->node.forwarded_requests_max = c.forwarded_requests_max;
   out->node.forwarded_bytes_max = c.forwarded_bytes_max;
   out->node.disk_reserve_bytes = c.disk_reserve_bytes;
+  out->node.quota_bytes = c.quota_bytes;
   out->keyspace_cache_percent = static_cast<uint32_t>(c.keyspace_cache_percent);
   out->node.sync_interval_ms = config.state_sync.interval_ms;
   out->node.sync_bytes = config.state_sync.bytes;
@@ -97,8 +98,12 @@ Status set_auth(const Config& config, ServerOptions* out) {
   const AuthConfig& c = config.auth;
   node::runtime::AuthOptions& auth = out->auth;
   auth.required = c.required;
-  auth.client_certificates =
-      config.tls.mode(KVS_TLS_CLIENTS) != KVS_TLS_OFF && config.tls.client_certificate != "off";
+  auth.client_certificates = config.tls.mode(KVS_TLS_CLIENTS) != KVS_TLS_OFF &&
+                             config.tls.asks_clients() && config.tls.certificate_users;
+  auth.verifies_peers = !config.tls.self_signed_peers;
+  auth.empty_passwords = config.compatibility == "etcd";
+  auth.trusts_loopback =
+      config.compatibility == "etcd" && parse_address(config.bind_address).value().is_loopback();
   auth.open_metrics = c.open_metrics;
   auth.hash_cost = c.hash_cost;
   auth.session_ms = c.session_ms;
@@ -210,6 +215,7 @@ Result<ServerOptions> make_server_options(const Config& config, Loader* loader, 
   }
   out.node.membership = membership_policy(config.membership);
   out.metrics = metrics->table();
+  out.has_etcd_metrics = config.compatibility == "etcd";
   out.metrics_text = [metrics] { return metrics->expose(); };
   out.add_keyspace_metrics = [metrics](ServerOptions* keyspace) {
     const std::shared_ptr<const Metrics> own = metrics->add_keyspace(keyspace->keyspace);
@@ -219,7 +225,11 @@ Result<ServerOptions> make_server_options(const Config& config, Loader* loader, 
   set_raft(config, &out);
   set_limits(config, &out);
   if (Status s = set_auth(config, &out); !s.ok()) return s;
-  if (out.auth.required && !out.peers_tls_required) {
+  const bool has_open_peers = !(out.peers_tls_required && out.auth.verifies_peers);
+  // Auth may have come from etcd's data, or from a time when all members were on loopback.
+  out.auth.warns_of_open_peers = has_open_peers && config.compatibility == "etcd" &&
+                                 !out.auth.trusts_loopback && !out.auth.required;
+  if (out.auth.required && has_open_peers) {
     KVS_LOG(kWarn, "config",
             "anyone who can reach {} can bypass auth: set tls.peers to \"required\"",
             config.bind_address);

@@ -64,6 +64,11 @@ Result<Certificates> parse_certificates(std::string_view pem, const std::string&
 }
 
 Result<std::vector<Owned<X509_CRL>>> parse_crls(std::string_view pem, const std::string& path) {
+  // etcd takes a single list in the DER format.
+  const Owned<BIO> der = reader(pem);
+  std::vector<Owned<X509_CRL>> single;
+  if (single.emplace_back(d2i_X509_CRL_bio(der.get(), nullptr)) && BIO_eof(der.get()))
+    return single;
   return parse_all(PEM_read_bio_X509_CRL, pem, path, "revocation list");
 }
 

@@ -88,15 +88,55 @@ bool set_resumption(SSL_CTX* ssl, uint32_t role) {
 }
 
 bool set_certificates(SSL_CTX* ssl, const Material& material, uint32_t role) {
-  bool ok = SSL_CTX_use_certificate(ssl, material.chain[0].get()) == 1 &&
-            SSL_CTX_use_PrivateKey(ssl, material.key.get()) == 1;
-  for (size_t i = 1; i < material.chain.size(); ++i) {
-    ok = ok && SSL_CTX_add1_chain_cert(ssl, material.chain[i].get()) == 1;
+  const Pair& pair = material.pair_of(role);
+  bool ok = SSL_CTX_use_certificate(ssl, pair.chain[0].get()) == 1 &&
+            SSL_CTX_use_PrivateKey(ssl, pair.key.get()) == 1;
+  for (size_t i = 1; i < pair.chain.size(); ++i) {
+    ok = ok && SSL_CTX_add1_chain_cert(ssl, pair.chain[i].get()) == 1;
   }
   const Certificates& cas = material.cas_of(role);
   if (role == KVS_TLS_PEERS || cas.size() > kAnnouncedCasMax) return ok;
   for (const Owned<X509>& ca : cas) ok = ok && SSL_CTX_add_client_CA(ssl, ca.get()) == 1;
   return ok;
+}
+
+Status restrict_ciphers(SSL_CTX* ssl, const std::vector<std::string>& allowed) {
+  if (allowed.empty()) return Status();
+  std::string list;
+  const STACK_OF(SSL_CIPHER)* offered = SSL_CTX_get_ciphers(ssl);
+  for (int i = 0; i < sk_SSL_CIPHER_num(offered); ++i) {
+    const SSL_CIPHER* cipher = sk_SSL_CIPHER_value(offered, i);
+    const std::string_view standard = SSL_CIPHER_standard_name(cipher);
+    // Go's names for ChaCha20 may lack the hash.
+    const auto is_it = [&](const std::string& name) {
+      return name == standard || name + "_SHA256" == standard;
+    };
+    if (std::ranges::any_of(allowed, is_it)) list.append(SSL_CIPHER_get_name(cipher)) += ':';
+  }
+  if (list.empty())
+    return invalid(
+        "none of the cipher suites is supported; list one with ECDHE and AES-GCM or ChaCha20");
+  // This fails if all of them are of TLS 1.3.
+  if (SSL_CTX_set_cipher_list(ssl, list.c_str()) != 1)
+    SSL_CTX_set_min_proto_version(ssl, TLS1_3_VERSION);
+  ERR_clear_error();
+  return Status();
+}
+
+// Only the clients know the CA of this certificate, so its chain cannot be verified here.
+Status check_api_certificate(const Pair& api) {
+  if (api.chain.empty()) return Status();
+  X509* const leaf = api.chain[0].get();
+  std::string problem;
+  if (X509_check_purpose(leaf, X509_PURPOSE_SSL_SERVER, 0) != 1)
+    problem = "lacks the extended key usage serverAuth";
+  if (X509_cmp_current_time(X509_get0_notBefore(leaf)) > 0)
+    problem = explain(X509_V_ERR_CERT_NOT_YET_VALID, leaf);
+  if (X509_cmp_current_time(X509_get0_notAfter(leaf)) < 0)
+    problem = explain(X509_V_ERR_CERT_HAS_EXPIRED, leaf);
+  if (problem.empty()) return Status();
+  return invalid(
+      fmt::format("{}: the certificate {}; install a valid one", api.cert_path, problem));
 }
 
 }  // namespace
@@ -109,6 +149,7 @@ Result<std::shared_ptr<const Context>> Context::make(const Policy* policy,
   Status status = context->build(KVS_TLS_CLIENTS, &context->clients_);
   if (status.ok()) status = context->build(KVS_TLS_PEERS, &context->peers_);
   if (status.ok()) status = context->check_own_certificate();
+  if (status.ok()) status = check_api_certificate(context->material_->api);
   if (!status.ok()) return status;
   if (next != nullptr) context->ca_ids_ = next->ca_ids_;
   const Certificates& cas = context->material_->cas;
@@ -133,7 +174,7 @@ uint32_t Context::flags(uint32_t role) const {
   const TlsConfig& config = policy_->config;
   const bool is_peer = role == KVS_TLS_PEERS;
   uint32_t flags = 0;
-  if (is_peer || config.client_certificate != "off") flags |= KVS_TLS_ASK_CERTIFICATE;
+  if (is_peer || config.asks_clients()) flags |= KVS_TLS_ASK_CERTIFICATE;
   if (is_peer || config.client_certificate == "required") flags |= KVS_TLS_REQUIRE_CERTIFICATE;
   if (is_peer || config.min_version == "1.3") flags |= KVS_TLS_REQUIRE_1_3;
   return flags;
@@ -150,11 +191,11 @@ Status Context::build(uint32_t role, Part* out) const {
   if (role == KVS_TLS_PEERS) Session::announce_cas(ssl);
   if (set_protocol(ssl, flags(role)) && set_resumption(ssl, role) &&
       set_certificates(ssl, *material_, role)) {
-    return Status();
+    return restrict_ciphers(ssl, policy_->config.cipher_suites);
   }
   return invalid(
       fmt::format("{} cannot be used: {}; use a P-256 key, or RSA with 2048 bits or more",
-                  material_->cert_path, take_error()));
+                  material_->pair_of(role).cert_path, take_error()));
 }
 
 // Judges the certificate as the other nodes will.
@@ -228,6 +269,10 @@ bool Context::is_revoked(X509* certificate) const {
 
 Verdict Context::identify(uint32_t role, X509* certificate) const {
   if (is_revoked(certificate)) return refusal(X509_V_ERR_CERT_REVOKED, certificate);
+  // Only this tells a node from a client with a certificate of the same CA.
+  if (role == KVS_TLS_PEERS && policy_->config.unnamed_peers &&
+      X509_check_purpose(certificate, X509_PURPOSE_SSL_SERVER, 0) != 1)
+    return refusal(X509_V_ERR_INVALID_PURPOSE, certificate);
   Result<std::string> principal = principal_of(certificate, role, *policy_);
   if (!principal) {
     return refusal(X509_V_ERR_CERT_REJECTED, certificate, principal.status().message());
@@ -235,11 +280,18 @@ Verdict Context::identify(uint32_t role, X509* certificate) const {
   Verdict verdict;
   // With tls.peers off, nothing else marks the node's own certificate as that of a node.
   const bool is_own = X509_cmp(certificate, material_->chain[0].get()) == 0;
-  if (role == KVS_TLS_PEERS || !is_own) verdict.principal = std::move(*principal);
+  // With unnamed peers, the other nodes would take it for that of a user in any case.
+  if (role == KVS_TLS_PEERS || !is_own || policy_->config.unnamed_peers)
+    verdict.principal = std::move(*principal);
   return verdict;
 }
 
 Verdict Context::verify(Side side, const Certificates& chain) const {
+  if (side != Side::kClient && policy_->config.self_signed_peers) {
+    Verdict unverified = own_verdict_;
+    unverified.principal = "node:*";
+    return unverified;
+  }
   Verdict verdict = verify_chain(side, chain);
   if (!verdict.ok() && verdict.error != X509_V_ERR_CERT_REVOKED && next_ != nullptr &&
       side != Side::kClient) {

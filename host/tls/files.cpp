@@ -7,6 +7,7 @@
 #include <fmt/core.h>
 #include <openssl/err.h>
 
+#include "host/tls/self_signed.hpp"
 #include "seal/sha256.hpp"
 
 namespace kvstore::host::tls {
@@ -66,12 +67,35 @@ Status parse_into(Result<T> (*parse)(std::string_view, const std::string&), std:
   return parsed.status();
 }
 
+Status read_pair(const Source& cert, const Source& key, const TlsConfig& c, PairFiles* out,
+                 std::vector<std::string>* warnings) {
+  if (Status status = read_file(cert, c.dir, false, &out->cert); !status.ok()) return status;
+  const Result<std::string> path = key.path(c.dir);
+  if (!path) return path.status();
+  Result<Secret> secret = read_key_file(*path, c.allow_readable_keys, warnings);
+  if (!secret) return key.with_remedy(secret.status());
+  out->key_path = *path;
+  out->key = std::move(*secret);
+  return Status();
+}
+
+Status parse_pair(const PairFiles& f, Pair* out) {
+  out->cert_path = f.cert.path;
+  Status status = parse_into(parse_certificates, f.cert.text, f.cert.path, &out->chain);
+  if (status.ok()) status = parse_into(parse_key, f.key.view(), f.key_path, &out->key);
+  if (!status.ok() || out->chain.empty()) return status;
+  if (X509_check_private_key(out->chain[0].get(), out->key.get()) == 1) return Status();
+  ERR_clear_error();
+  return invalid(fmt::format("{} is not the key of {}; install the two files as a pair", f.key_path,
+                             f.cert.path));
+}
+
 }  // namespace
 
 std::string Files::digest() const {
   using seal::sha256;
-  std::string all = sha256(key->view());
-  for (const File* file : {&ca, &cert, &client_ca, &crl}) {
+  std::string all = sha256(node.key.view()) + sha256(api.key.view());
+  for (const File* file : {&ca, &node.cert, &api.cert, &client_ca, &crl}) {
     all += sha256(file->path) + sha256(file->text);
   }
   return sha256(all);
@@ -79,44 +103,40 @@ std::string Files::digest() const {
 
 Result<Files> read_files(const TlsConfig& c) {
   Files files;
-  Status status = read_file({"ca_file", c.ca_file, "ca.crt"}, c.dir, false, &files.ca);
-  if (!status.ok()) return status;
-  status = read_file({"cert_file", c.cert_file, "node.crt"}, c.dir, false, &files.cert);
+  Status status;
+  if (c.has_files()) {
+    status = read_file({"ca_file", c.ca_file, "ca.crt"}, c.dir, false, &files.ca);
+    if (!status.ok()) return status;
+    status = read_pair({"cert_file", c.cert_file, "node.crt"}, {"key_file", c.key_file, "node.key"},
+                       c, &files.node, &files.warnings);
+  } else {
+    files.node = self_signed_pair();
+    files.ca = files.node.cert;
+  }
+  if (c.self_signed_api) files.api = self_signed_pair();
+  if (status.ok() && !c.api_cert_file.empty()) {
+    status = read_pair({"api_cert_file", c.api_cert_file, ""}, {"api_key_file", c.api_key_file, ""},
+                       c, &files.api, &files.warnings);
+  }
   if (!status.ok()) return status;
   status = read_file({"client_ca_file", c.client_ca_file, "client-ca.crt"}, c.dir, true,
                      &files.client_ca);
   if (!status.ok()) return status;
   status = read_file({"crl_file", c.crl_file, "crl.pem"}, c.dir, true, &files.crl);
   if (!status.ok()) return status;
-
-  const Source source{"key_file", c.key_file, "node.key"};
-  const Result<std::string> path = source.path(c.dir);
-  if (!path) return path.status();
-  Result<Secret> key = read_secret_file(*path);
-  if (!key) return source.with_remedy(key.status());
-  files.key_path = *path;
-  files.key.emplace(std::move(*key));
   return files;
 }
 
 Result<std::shared_ptr<const Material>> parse_files(const Files& f) {
   auto m = std::make_shared<Material>();
   m->digest = f.digest();
-  m->cert_path = f.cert.path;
-  m->key_path = f.key_path;
   m->ca_path = f.ca.path;
   for (const Status& status :
-       {parse_into(parse_certificates, f.ca.text, f.ca.path, &m->cas),
-        parse_into(parse_certificates, f.cert.text, f.cert.path, &m->chain),
+       {parse_into(parse_certificates, f.ca.text, f.ca.path, &m->cas), parse_pair(f.node, m.get()),
+        parse_pair(f.api, &m->api),
         parse_into(parse_certificates, f.client_ca.text, f.client_ca.path, &m->client_cas),
-        parse_into(parse_crls, f.crl.text, f.crl.path, &m->crls),
-        parse_into(parse_key, f.key->view(), f.key_path, &m->key)}) {
+        parse_into(parse_crls, f.crl.text, f.crl.path, &m->crls)}) {
     if (!status.ok()) return status;
-  }
-  if (X509_check_private_key(m->chain[0].get(), m->key.get()) != 1) {
-    ERR_clear_error();
-    return invalid(fmt::format("{} is not the key of {}; install the two files as a pair",
-                               f.key_path, f.cert.path));
   }
   return std::shared_ptr<const Material>(std::move(m));
 }

@@ -1,7 +1,6 @@
 // Reads and parses the files that the configuration names.
 #pragma once
 
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -18,10 +17,17 @@ struct File {
   std::string text;
 };
 
-struct Files {
-  File ca, cert, client_ca, crl;
+// A certificate and its key.
+struct PairFiles {
+  File cert;
   std::string key_path;
-  std::optional<Secret> key;
+  Secret key{""};
+};
+
+struct Files {
+  File ca, client_ca, crl;
+  PairFiles node, api;  // a node without files has a self-signed certificate, which is its own CA
+  std::vector<std::string> warnings;
 
   // Returns a hash that changes with the content of any file.
   std::string digest() const;
@@ -30,14 +36,23 @@ struct Files {
 // A file in tls.dir may be absent if it is optional.  A file with its own key must exist.
 Result<Files> read_files(const TlsConfig& config);
 
+struct Pair {
+  std::string cert_path;
+  Certificates chain;
+  Owned<EVP_PKEY> key;
+};
+
 // The parsed files.  Immutable.
-struct Material {
-  std::string digest, cert_path, key_path, ca_path;
-  Certificates chain, cas;
+struct Material : Pair {
+  std::string digest, ca_path;
+  Certificates cas;
   Certificates client_cas;  // empty: `cas` also sign the certificates of clients
   std::vector<Owned<X509_CRL>> crls;
-  Owned<EVP_PKEY> key;
+  Pair api;  // empty: clients see the node's own certificate
 
+  const Pair& pair_of(uint32_t role) const {
+    return role == KVS_TLS_CLIENTS && !api.chain.empty() ? api : *this;
+  }
   const Certificates& cas_of(uint32_t role) const {
     return role == KVS_TLS_CLIENTS && !client_cas.empty() ? client_cas : cas;
   }

@@ -15,6 +15,7 @@ constexpr std::string_view kAnyNode = "*";
 
 struct Names {
   std::vector<std::string> uris, hosts, common;
+  X509* certificate = nullptr;
 };
 
 struct Identity {
@@ -43,6 +44,7 @@ bool has_control_character(const std::string& text) {
 
 Result<Names> names_of(const X509* certificate) {
   Names names;
+  names.certificate = const_cast<X509*>(certificate);  // X509_check_host() does not change it
   const Owned<GENERAL_NAMES> alternative(static_cast<GENERAL_NAMES*>(
       X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr)));
   for (int i = 0; i < sk_GENERAL_NAME_num(alternative.get()); ++i) {
@@ -63,15 +65,28 @@ Result<Names> names_of(const X509* certificate) {
   return names;
 }
 
-bool matches(const Names& names, const std::vector<std::string>& patterns) {
+bool matches_one(const Names& names, const std::string& pattern) {
+  const std::string value = pattern.substr(pattern.find('=') + 1);
+  if (pattern.starts_with("CN=")) return !names.common.empty() && names.common.back() == value;
+  if (pattern.starts_with("SAN=")) {
+    constexpr unsigned kFlags =
+        X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS;
+    const int as_address = X509_check_ip_asc(names.certificate, value.c_str(), 0);
+    if (as_address >= 0) return as_address == 1;
+    // To OpenSSL, a leading dot would mean any subdomain.
+    return !value.starts_with('.') &&
+           X509_check_host(names.certificate, value.c_str(), value.size(), kFlags, nullptr) == 1;
+  }
   for (const auto* list : {&names.uris, &names.hosts, &names.common}) {
     for (const std::string& name : *list) {
-      for (const std::string& pattern : patterns) {
-        if (::fnmatch(pattern.c_str(), name.c_str(), 0) == 0) return true;
-      }
+      if (::fnmatch(pattern.c_str(), name.c_str(), 0) == 0) return true;
     }
   }
   return false;
+}
+
+bool matches(const Names& names, const std::vector<std::string>& patterns) {
+  return std::ranges::any_of(patterns, [&](const auto& one) { return matches_one(names, one); });
 }
 
 bool remove_prefix(std::string_view* text, std::string_view prefix) {
@@ -118,7 +133,8 @@ Result<std::string> peer_principal(const Names& names, const Identity& id, const
     return refused("has no name that matches tls.peer_names");
   }
   if (id.kind == Identity::Kind::kNode) return "node:" + id.name;
-  if (!patterns.empty()) return "node:" + std::string(kAnyNode);
+  if (!patterns.empty() || policy.config.unnamed_peers || policy.config.self_signed_peers)
+    return "node:" + std::string(kAnyNode);
   return refused(
       fmt::format("has no URI spiffe://{}/kvstore/node/NAME, and tls.peer_names is empty",
                   policy.cluster_name));
@@ -129,8 +145,10 @@ Result<std::string> client_principal(const Names& names, const Identity& id, con
   if (!patterns.empty() && !matches(names, patterns)) {
     return refused("has no name that matches tls.client_names");
   }
+  if (!policy.config.certificate_users) return std::string();
   if (id.kind == Identity::Kind::kUser) return "user:" + id.name;
-  const bool is_node = id.kind == Identity::Kind::kNode || matches(names, policy.config.peer_names);
+  const bool is_node = id.kind == Identity::Kind::kNode ||
+                       (!policy.config.unnamed_peers && matches(names, policy.config.peer_names));
   if (is_node || names.common.size() != 1) return std::string();
   const std::string& name = names.common[0];
   return name.empty() || name.size() > kNameBytesMax ? "" : "user:" + name;

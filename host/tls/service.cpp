@@ -60,6 +60,13 @@ Expiry certificate_expiry(const Context& context) {
   return {context.material()->cert_path, own.not_after, own.lifetime};
 }
 
+// Its time is 0 if clients see the node's own certificate.
+Expiry api_expiry(const Context& context) {
+  const Pair& api = context.material()->api;
+  if (api.chain.empty()) return {};
+  return {api.cert_path, not_after(api.chain[0].get()), lifetime(api.chain[0].get())};
+}
+
 Expiry ca_expiry(const Context& context) {
   const Verdict& own = context.own_verdict();
   return {context.material()->ca_path, own.ca_not_after, own.ca_lifetime};
@@ -89,6 +96,7 @@ void warn_of_expiry(const Context& context, int64_t now) {
             expiry.not_after > now ? "expires" : "expired", time_text(expiry.not_after));
   };
   warn("the certificate in ", certificate_expiry(context));
+  warn("the certificate in ", api_expiry(context));
   warn("the CA in ", ca_expiry(context));
   warn("the CA for clients", client_ca_expiry(context));
   for (const Owned<X509_CRL>& crl : context.material()->crls) {
@@ -111,6 +119,7 @@ struct Service::Impl {
         reloads_ok(reload_metric(metrics, "ok")),
         reloads_failed(reload_metric(metrics, "failed")),
         cert_metrics(metrics, "node.crt"),
+        api_metrics(metrics, "api.crt"),
         ca_metrics(metrics, "ca.crt"),
         client_ca_metrics(metrics, "client-ca.crt") {}
 
@@ -122,7 +131,7 @@ struct Service::Impl {
   Shared shared;
   const kvs_tls table;
   const plugin::Metric reloads_ok, reloads_failed;
-  const ExpiryMetrics cert_metrics, ca_metrics, client_ca_metrics;
+  const ExpiryMetrics cert_metrics, api_metrics, ca_metrics, client_ca_metrics;
   ReloadCheck reload_check;
   uint64_t generation = 0;
   int64_t next_day = 0;  // the time of the next daily work
@@ -149,6 +158,7 @@ Result<bool> Service::Impl::load_changes(int64_t now, std::shared_ptr<const Cont
       return status;
     }
   }
+  for (const std::string& warning : files->warnings) KVS_LOG(kWarn, "tls", "{}", warning);
   install(std::move(*context), now);
   return true;
 }
@@ -169,6 +179,7 @@ void Service::Impl::install(std::shared_ptr<const Context> context, int64_t now)
   generation = context->generation();
   next_day = now + kDaySeconds;
   cert_metrics.set(certificate_expiry(*context));
+  api_metrics.set(api_expiry(*context));
   ca_metrics.set(ca_expiry(*context));
   client_ca_metrics.set(client_ca_expiry(*context));
   warn_of_expiry(*context, now);
@@ -245,7 +256,8 @@ std::optional<Expiry> Service::expiry() const {
 std::string Service::expiry_problem(int64_t now) const {
   const auto context = impl_ != nullptr ? impl_->shared.registry.context() : nullptr;
   if (context == nullptr) return "";
-  for (const Expiry& next : {certificate_expiry(*context), ca_expiry(*context)}) {
+  for (const Expiry& next :
+       {certificate_expiry(*context), api_expiry(*context), ca_expiry(*context)}) {
     if (!is_near(next, now, kDaySeconds, 10)) continue;
     return fmt::format("the certificate in {} {} at {}: renew it", next.path,
                        next.not_after > now ? "expires" : "expired", time_text(next.not_after));

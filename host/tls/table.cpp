@@ -81,10 +81,10 @@ kvs_status tls_material(void* ctx, uint32_t role, kvs_tls_material_sink sink, vo
     const uint64_t generation = registry.enforced_generation();
     const std::shared_ptr<const Context> context = registry.context();
     const Material& m = *context->material();
-    const std::string chain = to_pem(m.chain), cas = to_pem(m.cas_of(role));
+    const std::string chain = to_pem(m.pair_of(role).chain), cas = to_pem(m.cas_of(role));
     const Owned<BIO> key = own(BIO_new(BIO_s_secmem()));
-    if (PEM_write_bio_PrivateKey(key.get(), m.key.get(), nullptr, nullptr, 0, nullptr, nullptr) !=
-        1) {
+    if (PEM_write_bio_PrivateKey(key.get(), m.pair_of(role).key.get(), nullptr, nullptr, 0, nullptr,
+                                 nullptr) != 1) {
       throw sdk::Error(KVS_E_INTERNAL, "cannot encode the private key: " + take_error());
     }
     const kvs_tls_material material{.struct_size = sizeof material,

@@ -1,22 +1,23 @@
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
+find_package(ZLIB REQUIRED)
 
 # Everything but the ABI table, so that fuzz targets can link it.
 add_library(api_grpc STATIC
   options.cpp service.cpp services.cpp
-  rpc/call.cpp rpc/change.cpp rpc/engine.cpp rpc/request_metrics.cpp rpc/subscription.cpp
-  h2/headers.cpp h2/message.cpp h2/session.cpp h2/stream.cpp
+  rpc/call.cpp rpc/change.cpp rpc/engine.cpp rpc/etcd_metrics.cpp rpc/request_metrics.cpp rpc/subscription.cpp
+  h2/gzip.cpp h2/headers.cpp h2/message.cpp h2/session.cpp h2/stream.cpp
   gateway/exchange.cpp gateway/json.cpp gateway/probes.cpp gateway/routes.cpp
   gateway/session.cpp
   etcd/auth.cpp etcd/cluster.cpp etcd/cluster_view.cpp etcd/election.cpp etcd/kv.cpp etcd/leader_guard.cpp
   etcd/lease.cpp etcd/lock.cpp etcd/lock_queue.cpp etcd/maintenance.cpp etcd/protocol.cpp etcd/range.cpp
-  etcd/retry.cpp etcd/txn.cpp etcd/validate.cpp etcd/watch.cpp etcd/write.cpp
+  etcd/range_stream.cpp etcd/retry.cpp etcd/txn.cpp etcd/validate.cpp etcd/watch.cpp etcd/write.cpp
   native/control.cpp native/errors.cpp native/operations.cpp native/reads.cpp native/service.cpp
   native/writes.cpp
   standard/health.cpp standard/reflection.cpp)
 target_include_directories(api_grpc PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(api_grpc PUBLIC kvstore_api kvstore_etcd_proto kvstore_proto_documents PkgConfig::NGHTTP2
-  isal nlohmann_json::nlohmann_json)
+  isal ZLIB::ZLIB nlohmann_json::nlohmann_json)
 set_target_properties(api_grpc PROPERTIES
   CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
 target_compile_options(api_grpc PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-gnu-unique> -fno-semantic-interposition)

@@ -55,6 +55,22 @@ const char kOptionsSchema[] = R"json({
     "allowed_hosts": {"type": "array", "default": [], "maxItems": 100,
       "items": {"type": "string", "pattern": "^[^/:]+$", "maxLength": 300},
       "description": "Host names that clients of the JSON gateway may use, as in api-http."},
+    "other_addresses": {"type": "array", "default": [], "maxItems": 16, "items": {"type": "string"},
+      "description": "More addresses to listen on, as host:port or unix://path."},
+    "plain_addresses": {"type": "array", "default": [], "maxItems": 16, "items": {"type": "string"},
+      "description": "The same, but without TLS, whatever tls.clients says."},
+    "plain": {"type": "boolean", "default": false,
+      "description": "Serve the main address without TLS, whatever tls.clients says."},
+    "monitoring_only": {"type": "boolean", "default": false,
+      "description": "Serve only the probes and /metrics, which then needs no user."},
+    "etcd_rules": {"type": "boolean", "default": false, "x-compatibility": {"etcd": true},
+      "description": "Follow etcd in shared leases, empty passwords, prev_kv after a compaction, the hash of an empty store and the texts of some errors."},
+    "etcd_metrics": {"type": "boolean", "default": false, "x-compatibility": {"etcd": true},
+      "description": "Export the metrics of calls under etcd's names too."},
+    "etcd_refusals": {"type": "boolean", "default": false,
+      "description": "As in etcd, the gateway accepts any host name over TLS or without allowed_hosts, a learner is not ready, Defragment needs the capability maintain, and leases are not listed for a user who cannot read all their keys."},
+    "strict_reconfig_check": {"type": "boolean", "default": false,
+      "description": "Refuse MemberAdd and MemberRemove until a majority of the voters have been connected for 5 s."},
     "open_member_list": {"type": "boolean", "default": false,
       "description": "Serve etcd's MemberList without a user while auth is on, unless it is linearizable. Patroni 3.0.2 needs this."},
     "lease_refusals_in_body": {"type": "boolean", "default": false,
@@ -90,6 +106,16 @@ Options parse_options(const kvs_slice& config_json, const kvs_limits& limits) {
   options.max_streams_per_connection = given.number("max_streams_per_connection");
   options.open_member_list = given.boolean("open_member_list", false);
   options.lease_refusals_in_body = given.boolean("lease_refusals_in_body", false);
+  options.monitoring_only = given.boolean("monitoring_only", false);
+  options.etcd_rules = given.boolean("etcd_rules", false);
+  options.etcd_metrics = given.boolean("etcd_metrics", false);
+  options.etcd_refusals = given.boolean("etcd_refusals", false);
+  options.strict_reconfig_check = given.boolean("strict_reconfig_check", false);
+  options.is_plain = given.boolean("plain", false);
+  for (const std::string& text : given.strings("other_addresses"))
+    options.other_addresses.push_back(net::parse_listen_address(text));
+  for (const std::string& text : given.strings("plain_addresses"))
+    options.other_addresses.emplace_back(net::parse_listen_address(text)).is_plain = true;
   given.reject_unknown();
   return options;
 }

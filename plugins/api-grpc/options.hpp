@@ -20,9 +20,17 @@ struct Options : net::ServerOptions {
   uint64_t max_txn_operations = 0;
   uint64_t max_streams_per_connection = 0;
 
+  bool monitoring_only = false;
+  bool etcd_rules = false;
+  bool etcd_metrics = false;
+  bool etcd_refusals = false;
+  bool strict_reconfig_check = false;
   bool open_member_list = false;
   bool lease_refusals_in_body = false;
 
+  std::string storage_version() const {
+    return emulated_version.substr(0, emulated_version.rfind('.')) + ".0";
+  }
   // As in etcd, a request slightly over the limit still reaches its handler, which rejects it.
   uint64_t message_bytes_max() const { return max_request_bytes + (512 << 10); }
 };

@@ -6,13 +6,24 @@ namespace kvstore::grpc {
 
 Service::Service(const api::Setup& setup, const Options& own_options, Router methods)
     : Context(setup, own_options, &router_, &metrics_),
-      router_(std::move(methods)),
+      router_(options.monitoring_only ? Router() : std::move(methods)),
       metrics_(host, router_, setup.name),
       memory_gauge_(host, "kvstore_grpc_memory_bytes", "Memory used by calls and their messages.",
-                    setup.name, "", options.max_memory_bytes) {}
+                    setup.name, "", options.max_memory_bytes) {
+  if (options.etcd_metrics && !options.monitoring_only)
+    etcd_metrics = &etcd_metrics_.emplace(host, router_, setup.name);
+}
 
-void Service::announce(const std::string& address, const net::ServerTls& /*tls*/) const {
-  host.log(KVS_LEVEL_INFO, "listening for gRPC on " + address);
+void Service::announce(const std::string& address, const net::ServerTls& tls) const {
+  const std::string start =
+      options.monitoring_only ? "listening for probes on " : "listening for gRPC on ";
+  host.log(KVS_LEVEL_INFO, start + address);
+  for (const net::ListenAddress& other : options.other_addresses) {
+    host.log(KVS_LEVEL_INFO, start + other.name());
+    if (other.is_loopback() || options.monitoring_only || (tls.is_required() && !other.is_plain))
+      continue;
+    host.log(KVS_LEVEL_WARN, other.name() + " serves clients without TLS");
+  }
 }
 
 std::unique_ptr<net::Session> Service::open_session(std::string_view start,

@@ -2,9 +2,11 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "net/server_tls.hpp"
+#include "rpc/etcd_metrics.hpp"
 #include "rpc/request_metrics.hpp"
 #include "services.hpp"
 
@@ -36,6 +38,7 @@ class Service final : public Context {
  private:
   const Router router_;
   RequestMetrics metrics_;
+  std::optional<EtcdMetrics> etcd_metrics_;
   net::Load memory_gauge_;
   std::atomic<uint64_t> reported_memory_bytes_{0};
 };

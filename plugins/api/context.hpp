@@ -23,7 +23,7 @@ struct Setup {
   sdk::Engine engine;
   std::string name;  // of this instance in `apis`
   std::string node_name;
-  sdk::HostPort address;
+  net::ListenAddress address;
 };
 
 // A plugin derives from it, and adds its protocols.  Destroy it after the server.  [any-thread]

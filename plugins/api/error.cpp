@@ -73,7 +73,8 @@ ApiError error_of(const sdk::EngineError& cause) {
     redirection.hosts = cause.json;
     return redirection;
   }
-  const StatusRow& row = row_of(cause.code == "standby" ? KVS_E_CONFLICT : cause.status);
+  const bool is_read_only = cause.code == "standby" || cause.code == "corrupt_alarm";
+  const StatusRow& row = row_of(is_read_only ? KVS_E_CONFLICT : cause.status);
   ApiError error(row.http_status, cause.code.empty() ? std::string(row.name) : cause.code,
                  cause.message.empty() ? std::string(row.name) : cause.message);
   error.committed_unknown = cause.may_have_committed;

@@ -30,11 +30,12 @@ class Instance {
                std::string(sdk::view(given.node_name)),
                net::parse_listen_address(std::string(sdk::view(given.listen_address)))},
         tls_(Service::offer_tls(host)) {
-    Service::parse(given.config_json, sdk::kDefaultLimits);  // the engine is not usable yet
+    // The engine is not usable yet.
+    const Options options = Service::parse(given.config_json, sdk::kDefaultLimits);
     sdk::require(given.engine != nullptr, "the host provided no engine");
     if (Service::kNeedsCompleteEngine && !setup_.engine.is_complete())
       throw sdk::Error(KVS_E_UNSUPPORTED, "the host is too old: this plugin requires ABI 0.2");
-    net::check_resolves(setup_.address.host, setup_.address.port);
+    net::check_can_listen(addresses(options));
   }
 
   void start() {
@@ -57,12 +58,18 @@ class Instance {
   }
 
  private:
+  std::vector<net::ListenAddress> addresses(const net::ServerOptions& options) const {
+    std::vector<net::ListenAddress> all = options.other_addresses;
+    all.insert(all.begin(), setup_.address)->is_plain = options.is_plain;
+    return all;
+  }
+
   struct Running {
     explicit Running(const Instance& instance)
         : options(
               Service::parse(sdk::slice(instance.config_json_), instance.setup_.engine.limits())),
           service(instance.setup_, options),
-          server(&service, Service::kThreadName, instance.setup_.address, &instance.tls_) {
+          server(&service, Service::kThreadName, instance.addresses(options), &instance.tls_) {
       server.start();
     }
 

@@ -1,4 +1,4 @@
-// A TCP server: a listener, and event loops that own the connections.
+// A server: listeners, and event loops that own the connections.
 #pragma once
 
 #include <memory>
@@ -17,21 +17,21 @@ namespace kvstore::net {
 class Server {
  public:
   // The threads are named `name`-0, `name`-1 and so on.
-  Server(Service* service, const std::string& name, const sdk::HostPort& address,
+  Server(Service* service, const std::string& name, const std::vector<ListenAddress>& addresses,
          const ServerTls* tls);
   Server(const Server&) = delete;
   ~Server();
 
   void start();
-  std::string bound_address() const { return listener_->bound_address(); }
+  std::string bound_address() const { return listeners_.front()->bound_address(); }
 
  private:
-  void accept(Socket socket, const Poco::Net::SocketAddress& client);
+  void accept(bool is_plain, Socket socket, const Poco::Net::SocketAddress& client);
 
   const ServerTls* const tls_;
   Clients clients_;
   std::vector<std::unique_ptr<ServerLoop>> loops_;
-  std::shared_ptr<Listener> listener_;  // on the first loop
+  std::vector<std::shared_ptr<Listener>> listeners_;  // on the first loop
   size_t next_loop_ = 0;
 };
 

@@ -45,14 +45,6 @@ void read_server_options(sdk::Options* options, ServerOptions* out) {
   for (const std::string& host : out->allowed_hosts) check_host(host);
 }
 
-sdk::HostPort parse_listen_address(const std::string& text) {
-  std::string error;
-  const auto address =
-      sdk::parse_host_port(text.starts_with(':') ? "0.0.0.0" + text : text, &error);
-  if (!address) throw sdk::Error(KVS_E_INVALID, "listen address \"" + text + "\": " + error);
-  return *address;
-}
-
 size_t loop_count(uint64_t event_loops) {
   constexpr size_t kDefaultMax = 4;
   if (event_loops != 0) return event_loops;

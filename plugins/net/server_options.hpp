@@ -7,7 +7,8 @@
 #include <vector>
 
 #include <kvstore/sdk/options.hpp>
-#include <kvstore/sdk/text/host_port.hpp>
+
+#include "net/listen_address.hpp"
 
 namespace kvstore::net {
 
@@ -24,17 +25,18 @@ struct ServerOptions {
   uint64_t send_timeout_ms = 0;
   uint64_t min_bytes_per_second = 0;
 
+  // Not options of every plugin.
+  bool is_plain = false;  // of the main address; see ListenAddress
+  std::vector<ListenAddress> other_addresses;
+
   // These three apply only to HTTP/1.1.
   uint64_t keep_alive_timeout_ms = 0;
   std::vector<std::string> allowed_origins;
   std::vector<std::string> allowed_hosts;
 };
 
-// Reads all but max_memory_bytes. `options` must have a schema.
+// Reads the options that every plugin has. `options` must have a schema.
 void read_server_options(sdk::Options* options, ServerOptions* out);
-
-// Parses "host:port", "[v6]:port" or ":port" (all addresses). Throws sdk::Error(KVS_E_INVALID).
-sdk::HostPort parse_listen_address(const std::string& text);
 
 // Returns `event_loops`, or the default for this machine if it is 0.
 size_t loop_count(uint64_t event_loops);

@@ -1,6 +1,7 @@
 // The interface between a server and its plugin.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <memory>
@@ -24,7 +25,9 @@ class Service {
           const sdk::HostPort& address, Load gauge)
       : host(service_host),
         limits(server_options),
-        web_access(limits.allowed_origins, limits.allowed_hosts, is_loopback(address)),
+        web_access(limits.allowed_origins, limits.allowed_hosts,
+                   address.is_loopback() &&
+                       std::ranges::all_of(limits.other_addresses, &sdk::HostPort::is_loopback)),
         connections(std::move(gauge)) {}
   Service(const Service&) = delete;
   Service& operator=(const Service&) = delete;

@@ -63,6 +63,7 @@ Socket::Io Socket::choose_protocol() {
     tls_->session = tls_->server->tls.accept(fd_);
     tls_->phase = Phase::kHandshake;
   } else if (tls_->server->is_required()) {
+    tls_->server->log_refusal("a client connected without TLS");
     static_cast<void>(send_plain(tls_required_response(), &bytes));  // the send buffer is empty
     end_sending();
   } else {
@@ -76,7 +77,7 @@ Socket::Io Socket::shake_hands() {
   const sdk::TlsStep step = tls_->session.handshake(&err);
   tls_->is_blocked = step.ok() && step.want == KVS_TLS_WANT_WRITE;
   if (!step.ok()) {
-    tls_->server->host.log(KVS_LEVEL_DEBUG, std::string("TLS handshake failed: ") + err.message);
+    tls_->server->log_refusal(err.message);
     // The client may have sent a request already. Closing now would reset the connection, and the
     // client could lose the alert.
     end_sending();

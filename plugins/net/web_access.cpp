@@ -109,12 +109,6 @@ bool WebAccess::is_allowed_origin(std::string_view origin) const {
   return contains(origins_, origin);
 }
 
-bool is_loopback(const sdk::HostPort& address) {
-  in_addr v4{};
-  if (::inet_pton(AF_INET, address.host.c_str(), &v4) == 1) return ntohl(v4.s_addr) >> 24 == 127;
-  return address.host == "localhost" || address.host == "::1";
-}
-
 bool is_loopback_client(std::string_view remote_address) {
   // An IPv6 socket reports an IPv4 client in the last form.
   return remote_address.starts_with("127.") || remote_address.starts_with("[::1]:") ||

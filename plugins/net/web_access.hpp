@@ -43,9 +43,6 @@ class WebAccess {
   const bool on_loopback_;
 };
 
-// Returns true if only this machine can reach the address. Returns false for host names other than
-// "localhost", because clients send the same name in Host.
-bool is_loopback(const sdk::HostPort& address);
 // Returns true if a client has connected through the loopback interface. `remote_address` is the
 // numeric "host:port" of its socket.
 bool is_loopback_client(std::string_view remote_address);

@@ -23,6 +23,7 @@ using apache::thrift::transport::TTransportException;
 constexpr uint32_t kPrefix = sizeof(uint32_t);
 constexpr uint32_t kKeepBytes = 4 << 20;              // larger buffers are freed after use
 constexpr uint32_t kHttpResponsePrefix = 0x48545450;  // "HTTP" read as a frame size
+constexpr uint32_t kHttpGetPrefix = 0x47455420;       // "GET "
 constexpr uint32_t kTlsHandshakePrefix = 0x1603;      // record type and major version
 constexpr int kNoLimit = 0x7fffffff;
 // Large enough for control messages to reuse a frame, but small, because the host may keep frames.
@@ -147,6 +148,12 @@ bool FrameTransport::readFrame() {
   size = ntohl(size);
   http_ = size == kHttpResponsePrefix;
   if (size > frame_bytes_max_) {
+    if (size == kHttpGetPrefix) {
+      throw TTransportException(
+          TTransportException::CORRUPTED_DATA,
+          "frame too large: this is an HTTP request, from a client with the wrong port or from "
+          "etcd, which cannot form a cluster with kvstore");
+    }
     if (size >> 16 == kTlsHandshakePrefix) {
       throw TTransportException(TTransportException::CORRUPTED_DATA,
                                 "the other node uses TLS, but tls.peers is off on this node: set "

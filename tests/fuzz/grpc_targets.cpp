@@ -122,7 +122,7 @@ std::string run_session(decltype(grpc::make_http2_session) make_session, Bytes i
   static kvs_engine no_engine{};
   no_engine.get_extension = [](void*, const char*) noexcept -> const void* { return nullptr; };
   const api::Setup setup{
-      sdk::Host(test::quiet_host()), sdk::Engine(&no_engine), "fuzz", "node-x", {"0.0.0.0", 0}};
+      sdk::Host(test::quiet_host()), sdk::Engine(&no_engine), "fuzz", "node-x", {{"0.0.0.0", 0}}};
   static grpc::Service context(setup, options, router);
   static net::EventLoop loop(setup.host, "fuzz");  // not started: converse() runs the scheduler
   if (context.nodes.empty()) context.add_loop(&loop);

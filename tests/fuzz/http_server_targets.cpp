@@ -182,8 +182,11 @@ void run_http_connection(Bytes input) {
   fake.put("k", "value");
   std::string answers;
   {
-    const api::Setup setup{
-        sdk::Host(test::quiet_host()), sdk::Engine(fake.table()), "fuzz", "node-x", {"0.0.0.0", 0}};
+    const api::Setup setup{sdk::Host(test::quiet_host()),
+                           sdk::Engine(fake.table()),
+                           "fuzz",
+                           "node-x",
+                           {{"0.0.0.0", 0}}};
     http::Service service(setup, config);
     net::Clients clients(&service.connections);
     net::ServerLoop home(&service, &clients, "fuzz", 0);

@@ -179,8 +179,8 @@ def test_alarm():
     with Cluster() as cluster:
         node = cluster[0]
         equal(node.etcdctl("alarm", "list"), "")
-        with fails("UNIMPLEMENTED"):
-            node.maintenance.Alarm(action="ACTIVATE", alarm=pb.NOSPACE)
+        node.maintenance.Alarm(action="ACTIVATE", alarm=pb.NOSPACE, memberID=7)
+        equal(node.etcdctl("alarm", "disarm"), "memberID:7 alarm:NOSPACE \n")
         reserve = 1 << 40  # the maximum
         if shutil.disk_usage(cluster.dir).free >= reserve:
             return print("skipped the rest: the disk is too large to appear full")

@@ -51,7 +51,7 @@ def test_invalid_requests():
             ("/no.Such/Method", PUT_KEY, {}, ("200", "UNIMPLEMENTED")),
             (PUT, PUT_KEY, {"content-type": "application/json"}, ("415", "INVALID_ARGUMENT")),
             (PUT, PUT_KEY, {":method": "PUT"}, ("405", "INTERNAL")),
-            (PUT, PUT_KEY, {"grpc-encoding": "gzip"}, ("200", "UNIMPLEMENTED")),
+            (PUT, PUT_KEY, {"grpc-encoding": "snappy"}, ("200", "UNIMPLEMENTED")),
             (PUT, PUT_KEY, {"grpc-timeout": "5s"}, ("200", "INTERNAL")),
             (PUT, PUT_KEY, {"grpc-timeout": "0n"}, ("200", "DEADLINE_EXCEEDED")),
             (PUT, b"", {}, ("200", "INTERNAL")),
@@ -62,7 +62,7 @@ def test_invalid_requests():
             response = client.call(path, body, fields=fields)
             (headers,) = response.headers
             equal((headers[":status"], response.code), expected)
-            equal(headers["grpc-accept-encoding"], "identity")
+            equal(headers["grpc-accept-encoding"], "identity,gzip")
         equal(client.call("/100%").text, "unknown method /100%25")
         equal(node.kv.Range(key=b"key").count, 0)
 

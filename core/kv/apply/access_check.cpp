@@ -12,6 +12,8 @@ bool is_housekeeping(const Command& command) {
   // A client's compaction is watchable.
   if (const auto* compact = std::get_if<Compact>(&command)) return !compact->watchable;
   if (const auto* end = std::get_if<LeaseEnd>(&command)) return end->is_expiry();
+  if (const auto* change = std::get_if<AlarmChange>(&command))
+    return change->is_active && change->alarm.kind == Alarm::Kind::kNoSpace;
   return std::holds_alternative<SweepUploads>(command) ||
          std::holds_alternative<StoreQuota>(command) ||
          std::holds_alternative<Checkpoint>(command) || std::holds_alternative<RaiseLevel>(command);
@@ -25,9 +27,11 @@ Status AccessCheck::run(const auth::Rules& rules, const DecodedCommand& decoded,
   if (decoded.caller.user == 0 && is_housekeeping(decoded.command)) return Status();
   const Result<const auth::User*> user = rules.authenticate(decoded.caller);
   *refusal = user ? check_command(rules, **user, decoded) : user.status();
-  const auto* end = std::get_if<LeaseEnd>(&decoded.command);
-  for (size_t i = 0; end != nullptr && i < end->leases.size() && refusal->ok(); i++) {
-    if (Status s = check_lease_keys(rules, **user, end->leases[i].id, refusal); !s.ok()) return s;
+  if (!refusal->ok() || rules.is_root(**user)) return Status();
+  uint64_t visits = 0;
+  for (const uint64_t id : leases_to_scan(**user, decoded.command)) {
+    const Status status = check_lease_keys(rules, **user, id, &visits, refusal);
+    if (!status.ok() || !refusal->ok()) return status;
   }
   return Status();
 }
@@ -54,6 +58,9 @@ Status AccessCheck::check_command(const auth::Rules& rules, const auth::User& us
   }
   if (std::holds_alternative<Compact>(command))
     return rules.check(user, auth::Need::kMaintain, "admin.compact");
+  if (const auto* change = std::get_if<AlarmChange>(&command))
+    return rules.check(user, auth::Need::kMaintain,
+                       change->is_active ? "alarm.raise" : "alarm.clear");
   if (std::holds_alternative<BumpRevision>(command))
     return rules.check(user, auth::Need::kMaintain, "admin.bump-revision");
   if (std::holds_alternative<auth::Change>(command)) {
@@ -78,7 +85,7 @@ Status AccessCheck::check_references(const auth::Rules& rules, const auth::User&
 Status AccessCheck::check_lease(const auth::Rules& rules, const auth::User& user,
                                 uint64_t id) const {
   const LeaseRecord* lease = leases_.find(id);
-  return lease == nullptr ? Status() : rules.check_lease(user, id, lease->owner);
+  return lease == nullptr || lease->shared ? Status() : rules.check_lease(user, id, lease->owner);
 }
 
 Status AccessCheck::check_upload(const auth::User& user, uint64_t id) const {
@@ -88,25 +95,43 @@ Status AccessCheck::check_upload(const auth::User& user, uint64_t id) const {
                                      user.name, id)};
 }
 
-// Every user can name a lease without an owner.  Revoking it must not delete keys that the user
-// cannot write.  The message names no key, because the user may not be allowed to read it.
+// Returns the leases that the command may use only if the user can write all their keys.
+std::set<uint64_t> AccessCheck::leases_to_scan(const auth::User& user,
+                                               const Command& command) const {
+  std::set<uint64_t> ids;
+  if (const auto* end = std::get_if<LeaseEnd>(&command)) {
+    // Every user can name these leases.  Revoking one must not delete the keys of others.
+    for (const LeaseRef& ref : end->leases) {
+      const LeaseRecord* lease = leases_.find(ref.id);
+      if (lease != nullptr && (lease->owner == 0 || lease->shared)) ids.insert(ref.id);
+    }
+  } else if (const auto* txn = std::get_if<Txn>(&command)) {
+    for_each_op(*txn, [&](const Op& op) {
+      const LeaseRecord* lease = op.lease != 0 ? leases_.find(op.lease) : nullptr;
+      if (lease != nullptr && lease->shared && lease->owner != user.number) ids.insert(op.lease);
+    });
+  }
+  return ids;
+}
+
+// The message names no key, because the user may not be allowed to read it.
 Status AccessCheck::check_lease_keys(const auth::Rules& rules, const auth::User& user, uint64_t id,
-                                     Status* refusal) {
-  const LeaseRecord* lease = leases_.find(id);
-  if (lease == nullptr || lease->owner != 0 || rules.is_root(user)) return Status();
+                                     uint64_t* visits, Status* refusal) {
+  const LeaseRecord lease = *leases_.find(id);
+  const char* const kind = lease.shared ? "is shared and has" : "has no owner and";
+  const char* const who = lease.shared ? "its owner and root can use" : "root can revoke";
   if (Status s = batch_.flush(); !s.ok()) return s;
   const Result<View*> view = batch_.view();
   if (!view) return view.status();
   const ScanOptions keys{kTableSystem, lease_keys_begin(id), lease_keys_end(id), false, true};
-  uint64_t visits = 0;
   return (*view)->scan(keys, [&](Bytes index_key, Bytes) {
-    const bool too_many = ++visits > visits_max_;
+    const bool too_many = ++*visits > visits_max_;
+    if (too_many && lease.owner == user.number) return false;
     if (!too_many && rules.check_key(user, auth::kWrite, key_of_lease_index(index_key)).ok())
       return true;
     *refusal = {Code::kDenied,
-                too_many ? fmt::format("lease {} has no owner and more than {} keys: only root can "
-                                       "revoke it",
-                                       id, visits_max_)
+                too_many ? fmt::format("lease {} {} more than {} keys: only {} it", id, kind,
+                                       visits_max_, who)
                          : fmt::format("user '{}' has no write permission for a key of lease {}",
                                        user.name, id)};
     return false;

@@ -1,6 +1,8 @@
 // Checks a command against the access rules at its position in the log.
 #pragma once
 
+#include <set>
+
 #include "kv/apply/batch.hpp"
 #include "kv/apply/leases.hpp"
 #include "kv/apply/uploads.hpp"
@@ -24,8 +26,9 @@ class AccessCheck {
   Status check_references(const auth::Rules& rules, const auth::User& user, const Txn& txn) const;
   Status check_lease(const auth::Rules& rules, const auth::User& user, uint64_t id) const;
   Status check_upload(const auth::User& user, uint64_t id) const;
+  std::set<uint64_t> leases_to_scan(const auth::User& user, const Command& command) const;
   Status check_lease_keys(const auth::Rules& rules, const auth::User& user, uint64_t id,
-                          Status* refusal);
+                          uint64_t* visits, Status* refusal);
 
   Batch& batch_;
   const Uploads& uploads_;

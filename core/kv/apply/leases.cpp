@@ -20,7 +20,7 @@ constexpr uint64_t kSharedFraction = 8;
 constexpr uint64_t kNonWriterFraction = 256;
 
 LeaseChange to_change(uint64_t id, const LeaseRecord& lease) {
-  return {id, lease.generation, lease.ttl_ms, lease.ending, lease.owner};
+  return {id, lease.generation, lease.ttl_ms, lease.ending, lease.owner, lease.shared};
 }
 
 Status too_many(uint64_t leases_max) {
@@ -101,7 +101,7 @@ Status Leases::grant(const LeaseGrant& grant, uint64_t generation, uint64_t owne
     return Status(Code::kConflict, fmt::format("lease {} already exists", grant.id),
                   Reason::kLeaseExists);
   if (Status s = check_room(); !s.ok()) return s;
-  add(grant.id, {grant.ttl_ms, generation, false, owner}, ops);
+  add(grant.id, {grant.ttl_ms, generation, false, owner, grant.shared}, ops);
   return Status();
 }
 

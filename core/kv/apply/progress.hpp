@@ -3,6 +3,7 @@
 
 #include <cstdint>
 
+#include "kv/records/alarms.hpp"
 #include "kv/types.hpp"
 
 namespace kvstore::kv {
@@ -21,6 +22,7 @@ struct Progress {
   uint64_t stored_bytes = 0;                  // of the keys and their current values
   uint32_t feature_level = kFeatureLevelMin;  // of the cluster; never decreases
   bool compacted_watchable = false;           // the changes of compacted_revision are kept
+  Alarms alarms{};
 
   // The newest revision whose changes are discarded.
   uint64_t discarded_revision() const { return compacted_revision - (compacted_watchable ? 1 : 0); }

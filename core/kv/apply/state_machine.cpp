@@ -1,6 +1,7 @@
 #include "kv/apply/state_machine.hpp"
 
 #include <algorithm>
+#include <utility>
 
 #include <fmt/format.h>
 
@@ -110,6 +111,7 @@ struct StateMachine::Impl {
                  CommandResult* result);
   Status change_rules(const auth::Change& change);
   Status change_catalog(CatalogChange* change);
+  void change_alarm(const AlarmChange& change, CommandResult* result);
   void set_rules(auth::RulesPtr next);
   Status check_supported(const char* what, uint32_t level) const;
   Status compact(const Compact& command, CommandResult* result);
@@ -141,6 +143,7 @@ struct StateMachine::Impl {
   AccessCheck access;
   auth::RulesPtr rules;  // at the current entry
   CatalogRecordPtr catalog;
+  Alarms alarms;
   EventLog events;
   Standby standby;
   std::vector<Planned> planned;
@@ -171,6 +174,9 @@ Status StateMachine::Impl::load() {
   Result<CatalogRecordPtr> stored_catalog = read_catalog_record(**view);
   if (!stored_catalog) return stored_catalog.status();
   catalog = std::move(*stored_catalog);
+  Result<Alarms> stored_alarms = read_system(**view, kAlarmsKey, decode_alarms);
+  if (!stored_alarms) return stored_alarms.status();
+  alarms = std::move(*stored_alarms);
   batch.load(*applied, *machine, *level);
   apply_status = Status();
   return Status();
@@ -254,6 +260,12 @@ Status StateMachine::Impl::run_txn(const Txn& txn, const Requests::Sender& sende
       return Status();
     }
   }
+  // This follows the deduplication, because a retry must still learn that it has taken effect.
+  if (const Status refusal = check_alarms(alarms, txn); !refusal.ok()) {
+    result->set_status(refusal);
+    txns.drop_uploads(txn);
+    return Status();
+  }
   return txns.run(txn, slots.data() + first_slot, result);
 }
 
@@ -279,6 +291,24 @@ Status StateMachine::Impl::change_catalog(CatalogChange* change) {
   batch.ops().push_back({WriteOp::Kind::kPut, kTableSystem, std::string(kCatalogKey),
                          encode_catalog_record(*catalog)});
   return Status();
+}
+
+void StateMachine::Impl::change_alarm(const AlarmChange& change, CommandResult* result) {
+  const Alarm& alarm = change.alarm;
+  if (alarms.contains(alarm) == change.is_active) return;
+  if (!change.is_active) {
+    alarms.erase(alarm);
+  } else if (std::cmp_less(std::ranges::count(alarms, alarm.kind, &Alarm::kind),
+                           kAlarmsOfKindMax)) {
+    alarms.insert(alarm);
+  } else {
+    return result->set_status(
+        {Code::kConflict,
+         fmt::format("{} members already have this alarm: clear it first", kAlarmsOfKindMax)});
+  }
+  result->succeeded = true;
+  batch.ops().push_back(
+      {WriteOp::Kind::kPut, kTableSystem, std::string(kAlarmsKey), encode_alarms(alarms)});
 }
 
 // Publishes at once, because other threads can see each write before the batch ends.
@@ -330,7 +360,11 @@ Status StateMachine::Impl::execute(size_t i, const LogEntry& entry, uint64_t now
   } else if (auto* compaction = std::get_if<Compact>(&command)) {
     if (Status s = compact(*compaction, result); !s.ok()) return s;
   } else if (auto* grant = std::get_if<LeaseGrant>(&command)) {
-    result->set_status(leases.grant(*grant, entry.index, sender.user, &batch.ops()));
+    const Status allowed = check_growth(alarms);
+    result->set_status(allowed.ok() ? leases.grant(*grant, entry.index, sender.user, &batch.ops())
+                                    : allowed);
+  } else if (auto* alarm = std::get_if<AlarmChange>(&command)) {
+    change_alarm(*alarm, result);
   } else if (auto* end = std::get_if<LeaseEnd>(&command)) {
     if (Status s = lease_revoker.run(*end, result); !s.ok()) return s;
   } else if (auto* raise = std::get_if<RaiseLevel>(&command)) {
@@ -351,7 +385,7 @@ Status StateMachine::Impl::execute(size_t i, const LogEntry& entry, uint64_t now
         *step, {entry.term, entry.index, now_ms, p.decoded.unix_time_ms, step->session_secret},
         result);
   } else {
-    static_assert(std::variant_size_v<Command> == 15);  // Checkpoint: nothing to do
+    static_assert(std::variant_size_v<Command> == 16);  // Checkpoint: nothing to do
   }
   if (const Bytes prefix = event_prefix_of(command);
       !prefix.empty() && batch.feature_level() >= kMirrorLevel)
@@ -505,6 +539,7 @@ void StateMachine::publish() {
   progress_.stored_bytes = usage.space.bytes;
   progress_.feature_level = impl_->batch.feature_level();
   progress_.revision = machine.revision;
+  progress_.alarms = impl_->alarms;
   compacted_revision_.store(progress_.compacted_revision, std::memory_order_release);
   oldest_watchable_.store(machine.oldest_watchable(), std::memory_order_release);
   feature_level_.store(progress_.feature_level, std::memory_order_release);

@@ -28,6 +28,8 @@ constexpr std::pair<Bytes, Need> kVerbNeeds[] = {
     {"admin.compact", Need::kMaintain},
     {"admin.bump-revision", Need::kMaintain},
     {"admin.snapshot", Need::kMaintain},
+    {"alarm.raise", Need::kMaintain},
+    {"alarm.clear", Need::kMaintain},
     {"auth.ticket", Need::kBackup},
     {"namespace.list", Need::kBackup},
     {"mirror.status", Need::kUser},

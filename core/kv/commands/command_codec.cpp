@@ -34,7 +34,9 @@ enum : uint8_t {
   kNamespaceChange = 16,
   kCatalogChange = 17,
   kStoreQuota = 18,
-  kMirror = 19
+  kMirror = 19,
+  kAlarmChange = 20,
+  kSharedLeaseGrant = 21
 };
 
 constexpr uint32_t kKnownFlags =
@@ -129,7 +131,7 @@ struct Writer {
     e.u64(compact.changes_max);
   }
   void operator()(const LeaseGrant& grant) {
-    e.u8(kLeaseGrant);
+    e.u8(grant.shared ? kSharedLeaseGrant : kLeaseGrant);
     e.u64(grant.id);
     e.u64(grant.ttl_ms);
   }
@@ -165,6 +167,12 @@ struct Writer {
   void operator()(const StoreQuota& quota) {
     e.u8(kStoreQuota);
     for (const uint64_t number : {quota.version, quota.keys_max, quota.bytes_max}) e.varint(number);
+  }
+  void operator()(const AlarmChange& change) {
+    e.u8(kAlarmChange);
+    e.u8(static_cast<uint8_t>(change.alarm.kind));
+    e.u64(change.alarm.member);
+    e.u8(change.is_active ? 1 : 0);
   }
   void operator()(const MirrorCommand& command) {
     e.u8(kMirror);
@@ -219,6 +227,13 @@ class CommandReader {
     }
     return end;
   }
+  AlarmChange alarm_change() {
+    const Alarm alarm{static_cast<Alarm::Kind>(in_.u8()), in_.u64()};
+    const uint8_t is_active = in_.u8();
+    if (!alarm.is_known() || is_active > 1) in_.fail();
+    return {alarm, is_active == 1};
+  }
+
   NamespaceChange namespace_change() {
     const uint8_t remove = in_.u8();
     if (remove > 1) in_.fail();
@@ -458,7 +473,11 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
       out.command = Compact{d.u64(), d.u64(), kind == kWatchableCompact};
       break;
     case kLeaseGrant:
-      out.command = LeaseGrant{d.u64(), d.u64()};
+    case kSharedLeaseGrant:
+      out.command = LeaseGrant{d.u64(), d.u64(), kind == kSharedLeaseGrant};
+      break;
+    case kAlarmChange:
+      out.command = reader.alarm_change();
       break;
     case kLeaseEnd:
       out.command = reader.lease_end();

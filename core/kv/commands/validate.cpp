@@ -168,9 +168,12 @@ uint32_t required_level(const Command& command) {
   if (std::holds_alternative<auth::Change>(command)) return kAuthLevel;
   if (const auto* compact = std::get_if<Compact>(&command))
     return compact->watchable ? kEtcdLevel : kFeatureLevelMin;
-  if (const auto* grant = std::get_if<LeaseGrant>(&command))
+  if (std::holds_alternative<AlarmChange>(command)) return kAlarmsLevel;
+  if (const auto* grant = std::get_if<LeaseGrant>(&command)) {
+    if (grant->shared) return kAlarmsLevel;
     return grant->id > kChosenLeaseIdMax || grant->ttl_ms > kTtlMsMax ? kEtcdLevel
                                                                       : kFeatureLevelMin;
+  }
   const auto* txn = std::get_if<Txn>(&command);
   if (txn == nullptr) return kFeatureLevelMin;
   const bool has_revision = txn->request && txn->request->revision != 0;

@@ -15,6 +15,7 @@
 #include "kv/mirror/roles.hpp"
 #include "kv/mirror/rules_copy.hpp"
 #include "kv/read/reader.hpp"
+#include "kv/records/alarms.hpp"
 #include "kv/records/catalog_record.hpp"
 #include "kv/records/history.hpp"
 #include "kv/records/lease_records.hpp"
@@ -97,10 +98,12 @@ class BaseConverter {
     for (Namespace& space : own_spaces_) space.keys = space.bytes = 0;
     records_[std::string(kFeatureKey)] = encode_feature(own_level_);
     records_[std::string(kEventBoundsKey)] = encode_event_bounds(events->after_gap());
-    return scan_system(view, kCatalogKey, [this](Bytes key, Bytes value) {
+    const auto keep = [this](Bytes key, Bytes value) {
       records_.emplace(key, value);
       return Status();
-    });
+    };
+    const Status status = scan_system(view, kAlarmsKey, keep);
+    return status.ok() ? scan_system(view, kCatalogKey, keep) : status;
   }
 
   // These return the errors of the sink, or what is wrong with the base.
@@ -241,7 +244,7 @@ class BaseConverter {
     Result<LeaseRecord> lease = id ? decode_lease(value) : id.status();
     if (!lease) return lease.status();
     lease->generation = target_.index;
-    if (has_own_rules()) lease->owner = 0;
+    if (has_own_rules()) lease->disown();
     return sink_(kTableSystem, key, encode_lease(*lease));
   }
 

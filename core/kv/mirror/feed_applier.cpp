@@ -173,6 +173,10 @@ Status FeedApplier::apply_leases(const SystemEvent& event) {
     const Result<uint64_t> id = parse_lease_key(event.keys[i]);
     if (!id || is_private_lease(*id) || !(event.values[i].empty() || decode_lease(event.values[i])))
       return invalid("a lease is malformed");
+    // Older members of this standby refuse the record too.
+    if (parts_.batch.feature_level() < kAlarmsLevel && !event.values[i].empty() &&
+        decode_lease(event.values[i])->shared)
+      return invalid("the source has a shared lease: upgrade the standby");
   }
   for (size_t i = 0; i < event.keys.size(); i++) {
     const uint64_t id = *parse_lease_key(event.keys[i]);
@@ -180,7 +184,7 @@ Status FeedApplier::apply_leases(const SystemEvent& event) {
     if (event.values[i].empty()) continue;
     LeaseRecord lease = *decode_lease(event.values[i]);
     lease.generation = entry_.index;
-    if (state_.peer.own_rules) lease.owner = 0;
+    if (state_.peer.own_rules) lease.disown();
     parts_.leases.add(id, lease, &parts_.batch.ops());
   }
   return Status();

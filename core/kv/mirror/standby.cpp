@@ -31,7 +31,7 @@ Status Standby::check(const Command& command) const {
   } else if (std::holds_alternative<NamespaceChange>(command)) {
     is_allowed = state_->peer.own_rules;
   } else {
-    static_assert(std::variant_size_v<Command> == 15, "may a standby run the new command?");
+    static_assert(std::variant_size_v<Command> == 16, "may a standby run the new command?");
     is_allowed = !std::holds_alternative<LeaseGrant>(command) &&
                  !std::holds_alternative<LeaseEnd>(command) &&
                  !std::holds_alternative<BumpRevision>(command);

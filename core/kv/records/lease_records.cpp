@@ -7,7 +7,7 @@ namespace kvstore::kv {
 namespace {
 
 constexpr uint8_t kLeaseFormat = 1;
-constexpr uint8_t kEnding = 1, kOwned = 2;
+constexpr uint8_t kEnding = 1, kOwned = 2, kShared = 4;
 constexpr int kNumberBits = 16;  // enough for kTxnChangesMax
 
 }  // namespace
@@ -37,7 +37,8 @@ std::string encode_lease(const LeaseRecord& record) {
   std::string out;
   Encoder e(&out);
   e.u8(kLeaseFormat);
-  e.u8(static_cast<uint8_t>((record.ending ? kEnding : 0) | (record.owner != 0 ? kOwned : 0)));
+  e.u8(static_cast<uint8_t>((record.ending ? kEnding : 0) | (record.owner != 0 ? kOwned : 0) |
+                            (record.shared ? kShared : 0)));
   e.varint(record.ttl_ms);
   e.varint(record.generation);
   if (record.owner != 0) e.varint(record.owner);
@@ -50,10 +51,11 @@ Result<LeaseRecord> decode_lease(Bytes bytes) {
   const uint8_t flags = d.u8();
   LeaseRecord record;
   record.ending = (flags & kEnding) != 0;
+  record.shared = (flags & kShared) != 0;
   record.ttl_ms = d.varint();
   record.generation = d.varint();
   if ((flags & kOwned) != 0 && (record.owner = d.varint()) == 0) d.fail();
-  if (!d.done() || (flags & ~(kEnding | kOwned)) != 0) return corrupt("lease: malformed");
+  if (!d.done() || (flags & ~(kEnding | kOwned | kShared)) != 0) return corrupt("lease: malformed");
   if (record.ttl_ms < kTtlMsMin || record.ttl_ms > kLeaseTtlMsMax || record.generation == 0)
     return corrupt("lease: invalid values");
   return record;

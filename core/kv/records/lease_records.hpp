@@ -24,6 +24,11 @@ struct LeaseRecord {
   uint64_t generation = 0;  // increases each time the id is reused
   bool ending = false;      // being revoked: accepts no keys, cannot be renewed
   uint64_t owner = 0;       // the user who granted it or set the TTL; 0: none
+  bool shared = false;      // any user who can write all of its keys may use it too
+  void disown() {
+    owner = 0;
+    shared = false;
+  }
   bool operator==(const LeaseRecord&) const = default;
 };
 inline constexpr Bytes kLeasePrefix = "lease/";

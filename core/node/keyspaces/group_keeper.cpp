@@ -5,6 +5,7 @@
 
 #include "base/log.hpp"
 #include "node/members/voter_check.hpp"
+#include "node/requests/quota.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -50,7 +51,9 @@ void GroupKeeper::tick(uint64_t now_ms) {
 }
 
 void GroupKeeper::maybe_set_quota() {
-  if (keyspace_.group == 0 || is_setting_quota_ || !ctx_.leads() ||
+  // In `default`, the command has no limits and only starts the count.
+  const bool counts = keyspace_.group != 0 || has_quota(ctx_.options(), ctx_.applied());
+  if (!counts || is_setting_quota_ || !ctx_.leads() ||
       ctx_.applied().quota_version >= keyspace_.quota.version ||
       ctx_.applied().feature_level < kv::kKeyspacesLevel)
     return;

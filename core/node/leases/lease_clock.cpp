@@ -54,6 +54,7 @@ void LeaseClock::apply(const kv::LeaseChange& change) {
     by_owner_.erase({entry.owner, change.id});
     entry = {change.ttl_ms, change.generation, full_time(change.ttl_ms)};
     entry.owner = change.owner;
+    entry.shared = change.shared;
   }
   if (own == 0) by_owner_.emplace(entry.owner, change.id);
   if (change.ending) {
@@ -117,7 +118,7 @@ void LeaseClock::expire_orphans(const kv::auth::Rules& rules, uint64_t ttl_ms) {
     if (rules.user(it->first) != nullptr) it = next_owner;
     for (; it != next_owner; ++it) {
       Entry& entry = leases_.at(it->second);
-      if (entry.ttl_ms <= ttl_ms || entry.deadline_ms <= clock_ms_) continue;
+      if (entry.shared || entry.ttl_ms <= ttl_ms || entry.deadline_ms <= clock_ms_) continue;
       entry.deadline_ms = clock_ms_;
       look_at(it->second, entry);
     }
@@ -144,7 +145,7 @@ bool LeaseClock::renew(uint64_t id) {
 }
 
 LeaseClock::Lease LeaseClock::describe(uint64_t id, const Entry& entry) const {
-  Lease lease{id, entry.ttl_ms, 0, entry.ending || entry.proposed, entry.owner};
+  Lease lease{id, entry.ttl_ms, 0, entry.ending || entry.proposed, entry.owner, entry.shared};
   if (!lease.ends)
     lease.remaining_ms =
         std::min(entry.deadline_ms - std::min(entry.deadline_ms, clock_ms_), entry.ttl_ms);

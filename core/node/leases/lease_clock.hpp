@@ -29,6 +29,7 @@ class LeaseClock {
     uint64_t remaining_ms = 0;  // 0: expiring
     bool ends = false;          // can no longer be renewed
     uint64_t owner = 0;         // the user who granted it; 0: none
+    bool shared = false;        // see kv::LeaseRecord
   };
 
   // Advances the clock. Call before any of the methods below.
@@ -46,7 +47,8 @@ class LeaseClock {
   std::vector<kv::LeaseRef> take_due(size_t max);
   void end_not_proposed(const std::vector<kv::LeaseRef>& leases);
 
-  // Makes the granted leases of deleted users expire now, unless their TTL is at most `ttl_ms`.
+  // Makes the granted leases of deleted users expire now, unless they are shared or their TTL is at
+  // most `ttl_ms`.
   void expire_orphans(const kv::auth::Rules& rules, uint64_t ttl_ms);
 
   // Excludes a lease from take_due() while the caller revokes it.
@@ -76,6 +78,7 @@ class LeaseClock {
     bool ending = false;       // the state machine has deleted the first batch of keys
     bool proposed = false;     // a LeaseEnd is in flight
     bool overdue = false;      // it ends because it expired
+    bool shared = false;
     uint32_t holds = 0;
     uint64_t owner = 0;
   };

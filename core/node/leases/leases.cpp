@@ -134,6 +134,8 @@ void Leases::grant(ControlPtr control) {
   JsonFields args(control->json);
   const uint64_t wanted = args.number("id", 0);
   const uint64_t ttl_ms = args.number("ttl_ms", 0);
+  const bool shared = args.boolean("shared", false) && control->caller.user != 0 &&
+                      ctx_.applied().feature_level >= kv::kAlarmsLevel;
   Status valid =
       args.error().empty() ? kv::validate_ttl(ttl_ms, kv::kLeaseTtlMsMax) : invalid(args.error());
   if (valid.ok() && wanted > kv::kLeaseIdMax)
@@ -150,7 +152,7 @@ void Leases::grant(ControlPtr control) {
       call->finish(Code::kOk, {}, ordered_json{{"id", id}, {"ttl_ms", ttl_ms}}.dump());
     }
   };
-  proposer_.propose_for(std::move(control), kv::LeaseGrant{id, ttl_ms}, std::move(done));
+  proposer_.propose_for(std::move(control), kv::LeaseGrant{id, ttl_ms, shared}, std::move(done));
 }
 
 // Returns an id that is very unlikely to be in use. The state machine rejects duplicates.
@@ -173,6 +175,13 @@ void Leases::revoke(ControlPtr control) {
 
 // The state machine checks the owner too. This check keeps other users from delaying the expiry.
 void Leases::serve_revoke(ControlPtr control) {
+  const Result<uint64_t> id = required_id(*control);
+  if (id && is_shared_with(*control, *id))
+    return check_writable(std::move(control), *id, "", &Leases::begin_revoke);
+  begin_revoke(std::move(control));
+}
+
+void Leases::begin_revoke(ControlPtr control) {
   const Result<uint64_t> id = required_id(*control);
   const Status status = id ? check_owner(*control, *id) : id.status();
   if (!status.ok()) return reject(std::move(control), status);
@@ -229,7 +238,7 @@ void Leases::get_ttl(ControlPtr control) {
   confirm_leading(std::move(control), &Leases::serve_ttl);
 }
 
-void Leases::confirm_leading(ControlPtr control, void (Leases::*serve)(ControlPtr)) {
+void Leases::confirm_leading(ControlPtr control, Serve serve) {
   leader_.confirm(std::move(control), [this, serve](ControlPtr call) {
     maybe_begin_leading();
     clock_.advance(ctx_.now_ms());
@@ -237,12 +246,37 @@ void Leases::confirm_leading(ControlPtr control, void (Leases::*serve)(ControlPt
   });
 }
 
-// Returns DENIED if the lease exists and belongs to another user.
+// Returns true if the caller may use another user's lease only after check_writable().
+bool Leases::is_shared_with(const Control& control, uint64_t id) const {
+  const kv::auth::User* user = leader_.restricted_user(control);
+  const std::optional<LeaseClock::Lease> lease = clock_.find(id);
+  return user != nullptr && lease && lease->shared && lease->owner != user->number;
+}
+
+// Serves the request if the caller can write all keys of the lease that follow `after`.
+void Leases::check_writable(ControlPtr control, uint64_t id, const std::string& after,
+                            Serve serve) {
+  read_page(std::move(control), id, after, [=, this](ControlPtr call, const kv::LeaseKeys& page) {
+    const kv::auth::User* user = leader_.restricted_user(*call);
+    for (const std::string& key : page.keys) {
+      if (user == nullptr || ctx_.applied().rules->check_key(*user, kv::auth::kWrite, key).ok())
+        continue;
+      return call->fail(
+          {Code::kDenied,
+           fmt::format("user '{}' has no write permission for a key of lease {}", user->name, id)});
+    }
+    if (page.more) return check_writable(std::move(call), id, page.keys.back(), serve);
+    confirm_leading(std::move(call), serve);  // the term may have changed meanwhile
+  });
+}
+
+// Returns DENIED if the lease exists, belongs to another user and is not shared.
 Status Leases::check_owner(const Control& control, uint64_t id) const {
   const kv::auth::User* user = leader_.restricted_user(control);
   if (user == nullptr) return Status();
   const std::optional<LeaseClock::Lease> lease = clock_.find(id);
-  return lease ? ctx_.applied().rules->check_lease(*user, id, lease->owner) : Status();
+  return lease && !lease->shared ? ctx_.applied().rules->check_lease(*user, id, lease->owner)
+                                 : Status();
 }
 
 // Returns null if the caller may see every lease. A backup needs their TTLs, and a snapshot
@@ -254,7 +288,7 @@ const kv::auth::User* Leases::restricted_reader(const Control& control) const {
 }
 
 // Removes the keys that the user cannot read. The owner still gets the TTL, which a client that may
-// only write needs too. Any other user is refused.
+// only write needs too. So does any user of a shared lease. Others are refused.
 Status Leases::hide_unreadable(const Control& control, const LeaseClock::Lease& lease,
                                kv::LeaseKeys* keys) const {
   const kv::auth::User* user = restricted_reader(control);
@@ -262,12 +296,21 @@ Status Leases::hide_unreadable(const Control& control, const LeaseClock::Lease& 
   const size_t hidden = std::erase_if(keys->keys, [&](const std::string& key) {
     return !ctx_.applied().rules->check_key(*user, kv::auth::kRead, key).ok();
   });
-  if (hidden == 0 || lease.owner != 0) return Status();
+  const bool may_hide = lease.owner != 0 && !JsonFields(control.json).boolean("all_keys", false);
+  if (hidden == 0 || may_hide) return Status();
   return {Code::kDenied, fmt::format("user '{}' has no read permission for a key of lease {}",
                                      user->name, lease.id)};
 }
 
 void Leases::serve_keepalive(ControlPtr control) {
+  const Result<uint64_t> id =
+      leader_.restricted_user(*control) != nullptr ? required_id(*control) : uint64_t{0};
+  if (id && is_shared_with(*control, *id))
+    return check_writable(std::move(control), *id, "", &Leases::renew);
+  renew(std::move(control));
+}
+
+void Leases::renew(ControlPtr control) {
   const Result<uint64_t> id = required_id(*control);
   Status status = id ? check_owner(*control, *id) : id.status();
   if (status.ok()) status = writable_;
@@ -282,19 +325,25 @@ void Leases::serve_list(ControlPtr control) {
   JsonFields args(control->json);
   const uint64_t after = args.number("after", 0);
   const uint64_t limit = args.number("limit", kListMax);
+  const bool wants_all = args.boolean("all", false);
   if (!args.error().empty()) return reject(std::move(control), invalid_argument(args.error()));
   if (limit == 0 || limit > kListMax) {
     return reject(std::move(control),
                   invalid_argument(fmt::format("'limit' must be in 1..{}", kListMax)));
   }
   const kv::auth::User* user = restricted_reader(*control);
-  std::vector<LeaseClock::Lease> leases = user != nullptr
+  std::vector<LeaseClock::Lease> leases = user != nullptr && !wants_all
                                               ? clock_.list_for(user->number, after, limit + 1)
                                               : clock_.list(after, limit + 1);
   const bool more = leases.size() > limit;
   if (more) leases.pop_back();
   ordered_json out{{"leases", ordered_json::array()}, {"more", more}};
-  for (const LeaseClock::Lease& lease : leases) out["leases"].push_back(to_json(lease));
+  for (const LeaseClock::Lease& lease : leases) {
+    if (user == nullptr || check_owner(*control, lease.id).ok())
+      out["leases"].push_back(to_json(lease));
+  }
+  if (wants_all) out["restricted"] = user != nullptr;
+  if (wants_all && more) out["after"] = leases.back().id;
   control->finish(Code::kOk, {}, out.dump());
 }
 
@@ -310,27 +359,36 @@ void Leases::serve_get(ControlPtr control) {
   read_keys(std::move(control), *lease, *after);
 }
 
-void Leases::read_keys(ControlPtr control, const LeaseClock::Lease& lease,
-                       const std::string& after) {
+void Leases::read_page(ControlPtr control, uint64_t id, const std::string& after,
+                       std::function<void(ControlPtr, const kv::LeaseKeys&)> done) {
   const uint64_t number =
       held_.hold(std::move(control), {Code::kTimeout, "timed out reading the keys of the lease"});
   ctx_.ports().state->read_lease_keys(
-      lease.id, after, kKeysMax, [this, number, lease](Result<kv::LeaseKeys> keys) {
-        ctx_.ports().executor->post([this, number, lease, keys = std::move(keys)] {
+      id, after, kKeysMax, [this, number, done = std::move(done)](Result<kv::LeaseKeys> keys) {
+        ctx_.ports().executor->post([this, number, done, keys = std::move(keys)] {
           ControlPtr call = held_.take(number);
           if (!call) return;
           if (!keys) return call->finish(keys.status().code(), keys.status().message());
-          send_keys(std::move(call), lease, *keys);
+          // The rules may have changed while the keys were read.
+          if (Status s = leader_.check(*call); !s.ok()) return call->fail(s);
+          done(std::move(call), *keys);
         });
       });
 }
 
+void Leases::read_keys(ControlPtr control, const LeaseClock::Lease& lease,
+                       const std::string& after) {
+  read_page(std::move(control), lease.id, after,
+            [this, lease](ControlPtr call, const kv::LeaseKeys& keys) {
+              send_keys(std::move(call), lease, keys);
+            });
+}
+
 void Leases::send_keys(ControlPtr control, const LeaseClock::Lease& lease, kv::LeaseKeys keys) {
   const std::string last = keys.more ? keys.keys.back() : "";
-  // The rules or the lease may have changed while the keys were read.
-  Status allowed = leader_.check(*control);
-  if (allowed.ok() && restricted_reader(*control) != nullptr)
-    allowed = check_owner(*control, lease.id);
+  // The lease may have changed while the keys were read.
+  Status allowed;
+  if (restricted_reader(*control) != nullptr) allowed = check_owner(*control, lease.id);
   if (allowed.ok()) allowed = hide_unreadable(*control, lease, &keys);
   if (!allowed.ok()) return control->fail(allowed);
   // A client continues after the last key that it got, so only the last page may be empty.

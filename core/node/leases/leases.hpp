@@ -46,15 +46,22 @@ class Leases {
                        const ProposalOutcome& outcome);
   uint64_t choose_id();
   void revoke_batch(ControlPtr control, uint64_t id, uint64_t deleted);
-  void confirm_leading(ControlPtr control, void (Leases::*serve)(ControlPtr));
+  using Serve = void (Leases::*)(ControlPtr);
+  void confirm_leading(ControlPtr control, Serve serve);
+  bool is_shared_with(const Control& control, uint64_t id) const;
+  void check_writable(ControlPtr control, uint64_t id, const std::string& after, Serve serve);
   Status check_owner(const Control& control, uint64_t id) const;
   const kv::auth::User* restricted_reader(const Control& control) const;
   Status hide_unreadable(const Control& control, const LeaseClock::Lease& lease,
                          kv::LeaseKeys* keys) const;
   void serve_revoke(ControlPtr control);
+  void begin_revoke(ControlPtr control);
   void serve_keepalive(ControlPtr control);
+  void renew(ControlPtr control);
   void serve_list(ControlPtr control);
   void serve_get(ControlPtr control);
+  void read_page(ControlPtr control, uint64_t id, const std::string& after,
+                 std::function<void(ControlPtr, const kv::LeaseKeys&)> done);
   void read_keys(ControlPtr control, const LeaseClock::Lease& lease, const std::string& after);
   void send_keys(ControlPtr control, const LeaseClock::Lease& lease, kv::LeaseKeys keys);
   void serve_ttl(ControlPtr control);

@@ -9,11 +9,14 @@
 
 #include "kv/mirror/state.hpp"
 #include "node/json_fields.hpp"
+#include "node/requests/quota.hpp"
 
 namespace kvstore::node {
 namespace {
 
 constexpr uint64_t kCompactDeadlineMs = 60'000;
+// The time that watches and mirrors get to read the changes of the compacted revision.
+constexpr uint64_t kWatchGraceMs = 5'000;
 
 // Returns the `revision` argument. If it is missing or invalid, fails the request and returns 0.
 uint64_t take_revision(Control* control) {
@@ -44,6 +47,8 @@ HistoryCompactor::HistoryCompactor(const Context& ctx, Proposer& proposer,
 
 void HistoryCompactor::on_applied() {
   retention_.on_applied(ctx_.applied());
+  const uint64_t compacted = ctx_.applied().compacted_revision;
+  if (std::exchange(compacted_revision_, compacted) != compacted) compacted_at_ms_ = ctx_.now_ms();
   maybe_compact();
 }
 
@@ -54,6 +59,7 @@ void HistoryCompactor::maybe_compact() {
   std::optional<kv::Compact> due = retention_.due(proposer_.log_time_ms());
   if (!due && ctx_.options().history == kKeepUntilCompacted)
     due = compaction_of_source(ctx_.applied());
+  if (!due && ctx_.now_ms() >= compacted_at_ms_ + kWatchGraceMs) due = compaction_for_quota(ctx_);
   if (!due) return;
   compaction_proposed_ = true;
   proposer_.propose(*due, ctx_.now_ms() + kCompactDeadlineMs,
@@ -63,6 +69,9 @@ void HistoryCompactor::maybe_compact() {
 void HistoryCompactor::compact(ControlPtr control) {
   const uint64_t revision = take_revision(control.get());
   if (revision == 0) return;
+  if (const Status alarm = kv::check_growth(ctx_.applied().alarms);
+      alarm.reason() == Reason::kCorruptAlarm)
+    return control->fail(alarm);
   auto done = [revision](ControlPtr call, const ProposalOutcome& outcome) {
     if (outcome.code != Code::kOk) {
       call->fail(outcome.status());

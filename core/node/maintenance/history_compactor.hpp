@@ -29,6 +29,7 @@ class HistoryCompactor {
 
   HistoryRetention retention_;
   bool compaction_proposed_ = false;
+  uint64_t compacted_revision_ = 0, compacted_at_ms_ = 0;
 };
 
 }  // namespace kvstore::node

@@ -65,9 +65,11 @@ void MemberChanges::add(ControlPtr control) {
   wanted.host_only = ctx_.has_catalog() && args.boolean("host_only", false);
   call.must_exist = args.boolean("existing", false);
   const uint64_t timeout_ms = args.number("timeout_ms", 10'000);
+  const uint64_t stable_ms = args.number("stable_ms", 0);
   if (!args.error().empty()) {
     return control->fail(invalid_argument(args.error()));
   }
+  if (Status s = check_stable(stable_ms, nullptr); !s.ok()) return control->fail(s);
   if (Status s = check_host_only(wanted); !s.ok()) return control->fail(s);
   if (Status s = assign_id(&wanted); !s.ok()) return control->fail(s);
   // Finish shortly before the caller's deadline, so that the response can report the progress.
@@ -102,6 +104,25 @@ Status MemberChanges::check_forwardable(const Control& control) const {
   return {Code::kUnsupported,
           fmt::format("a host-only node needs feature level {}: upgrade all members first",
                       kv::kKeyspacesLevel)};
+}
+
+// Checks that a majority of the voters, without `leaving`, have been connected for `stable_ms`.
+Status MemberChanges::check_stable(uint64_t stable_ms, const MemberInfo* leaving) const {
+  if (stable_ms == 0) return Status();
+  size_t voters = 0, stable = 0;
+  for (const raft::Member& member : ctx_.raft().configuration().members) {
+    if (!member.voter || (leaving != nullptr && member.id == leaving->id)) continue;
+    ++voters;
+    const PeerInfo* peer = peers_.find(member.id);
+    const bool is_stable =
+        peer != nullptr && peer->connected && ctx_.now_ms() - peer->connected_ms >= stable_ms;
+    if (is_stable || member.id == ctx_.identity().id) ++stable;
+  }
+  if (2 * stable > voters) return Status();
+  return {Code::kConflict,
+          fmt::format("only {} of {} voters have been connected for {} ms: try again later", stable,
+                      voters, stable_ms),
+          Reason::kQuorumLoss};
 }
 
 Status MemberChanges::check_host_only(const Admission& admission) const {
@@ -215,7 +236,14 @@ void MemberChanges::remove(ControlPtr control) {
   JsonFields args(control->json);
   std::string name = args.string("node_id");
   const Force force = args.boolean("force", false) ? Force::kYes : Force::kNo;
+  const uint64_t stable_ms = args.number("stable_ms", 0);
   if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
+  const MemberInfo* leaving = ctx_.membership().find_name(name);
+  // Only the removal of a working voter can weaken the quorum.
+  if (leaving != nullptr && ctx_.raft().configuration().is_voter(leaving->id) &&
+      (leaving->id == ctx_.identity().id || peers_.is_connected(leaving->id))) {
+    if (Status s = check_stable(stable_ms, leaving); !s.ok()) return control->fail(s);
+  }
   auto voters = std::make_shared<VoterCheck>(ctx_, force);
   uint64_t deadline_ms = control->deadline_ms;
   auto shared = std::make_shared<ControlPtr>(std::move(control));

@@ -50,6 +50,7 @@ class MemberChanges {
     bool must_exist = false;
   };
 
+  Status check_stable(uint64_t stable_ms, const MemberInfo* leaving) const;
   Status check_host_only(const Admission& admission) const;
   Status assign_id(Admission* admission) const;
   void admit(AddCall call);

@@ -27,6 +27,7 @@ struct PeerInfo {
   wire::Handshake handshake;  // the latest handshake
   bool connected = false;     // our outgoing connection is open
   uint64_t heard_ms = 0;      // when it last connected or sent a message
+  uint64_t connected_ms = 0;  // when it last connected
 };
 
 class PeerDirectory {
@@ -37,6 +38,9 @@ class PeerDirectory {
   void on_handshake(const wire::Handshake& handshake, raft::NodeId dialed, uint64_t now_ms);
   void on_rejected(raft::NodeId dialed, const Status& why, bool by_peer);
   void set_connected(raft::NodeId id, bool connected);
+  void on_connected(raft::NodeId id, uint64_t now_ms) {
+    peers_[id].heard_ms = peers_[id].connected_ms = now_ms;
+  }
   void on_heard(raft::NodeId id, uint64_t now_ms) { peers_[id].heard_ms = now_ms; }
   // Returns nullptr for an unknown node.
   const PeerInfo* find(raft::NodeId id) const;

@@ -5,6 +5,7 @@
 
 #include "kv/commands/command_codec.hpp"
 #include "kv/commands/validate.hpp"
+#include "node/requests/quota.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -26,6 +27,10 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
   level_.refuse_unsupported(&proposals, may_be_raising() ? &deferred : nullptr);
   const bool deletes = reserve_.enforce(&proposals, &deferred);
   reserve_.throttle_backlog(&proposals, &deferred);
+  if (const auto over = first_over_quota(ctx_, proposals)) {
+    const auto at = proposals.begin() + static_cast<ptrdiff_t>(*over);
+    proposals.insert(at, make_proposal({}, quota_alarm(ctx_), (*at)->deadline_ms, nullptr));
+  }
   reserve_.throttle_copies(&proposals, &deferred);
   for (ProposalPtr& proposal : deferred) forwarder_.retry_later(std::move(proposal));
   const uint64_t time_ms = log_time_ms();
@@ -99,11 +104,12 @@ void Proposer::propose(ProposalPtr proposal) {
 
 void Proposer::propose(const kv::Command& command, uint64_t deadline_ms,
                        std::function<void(ProposalOutcome&&)> done) {
-  propose_as({}, command, deadline_ms, std::move(done));
+  propose(make_proposal({}, command, deadline_ms, std::move(done)));
 }
 
-void Proposer::propose_as(const kv::auth::Caller& caller, const kv::Command& command,
-                          uint64_t deadline_ms, std::function<void(ProposalOutcome&&)> done) {
+ProposalPtr Proposer::make_proposal(const kv::auth::Caller& caller, const kv::Command& command,
+                                    uint64_t deadline_ms,
+                                    std::function<void(ProposalOutcome&&)> done) {
   auto proposal = std::make_unique<Proposal>();
   proposal->command = kv::encode_command(command, caller);
   if (!std::holds_alternative<kv::RaiseLevel>(command))
@@ -116,7 +122,7 @@ void Proposer::propose_as(const kv::auth::Caller& caller, const kv::Command& com
     // The completion runs on the apply thread.
     executor->post([done, outcome = std::move(outcome)]() mutable { done(std::move(outcome)); });
   });
-  propose(std::move(proposal));
+  return proposal;
 }
 
 void Proposer::propose_for(ControlPtr control, const kv::Command& command,
@@ -124,10 +130,10 @@ void Proposer::propose_for(ControlPtr control, const kv::Command& command,
   const uint64_t deadline_ms = control->deadline_ms;
   const kv::auth::Caller caller = control->caller;
   const uint64_t number = held_.hold_proposed(std::move(control));
-  propose_as(caller, command, deadline_ms,
-             [this, number, done = std::move(done)](ProposalOutcome&& outcome) {
-               if (ControlPtr call = held_.take(number)) done(std::move(call), outcome);
-             });
+  propose(make_proposal(caller, command, deadline_ms,
+                        [this, number, done = std::move(done)](ProposalOutcome&& outcome) {
+                          if (ControlPtr call = held_.take(number)) done(std::move(call), outcome);
+                        }));
 }
 
 void Proposer::apply(std::vector<raft::Entry> committed) {

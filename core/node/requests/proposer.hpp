@@ -46,8 +46,8 @@ class Proposer {
   bool idle() const { return table_.size() == 0; }
 
  private:
-  void propose_as(const kv::auth::Caller& caller, const kv::Command& command, uint64_t deadline_ms,
-                  std::function<void(ProposalOutcome&&)> done);
+  ProposalPtr make_proposal(const kv::auth::Caller& caller, const kv::Command& command,
+                            uint64_t deadline_ms, std::function<void(ProposalOutcome&&)> done);
   bool stamps_unix_time() const;
   bool may_be_raising() const;
   uint32_t appended_level() const;

@@ -26,6 +26,12 @@ bool is_required(const ordered_json& check) {
   return check.value("required", true);
 }
 
+// Returns "" unless an alarm of this kind is active.
+std::string alarm_message(const kv::Alarms& alarms, kv::Alarm::Kind kind) {
+  const auto found = std::ranges::find(alarms, kind, &kv::Alarm::kind);
+  return found == alarms.end() ? "" : kv::check_growth({*found}).message();
+}
+
 }  // namespace
 
 void Health::check(ControlPtr control) const {
@@ -51,9 +57,15 @@ void Health::check(ControlPtr control) const {
                               "old copy of its disk?) and does not count toward a quorum: " +
                                   remedy
                             : "");
-  report("space", reserve_.space_low() ? reserve_.shortage() : "");
+  const std::string no_space = alarm_message(ctx_.applied().alarms, kv::Alarm::Kind::kNoSpace);
+  report("space", reserve_.space_low() ? reserve_.shortage() : no_space);
   // A node that is low on space still serves reads and deletes, so it stays ready.
   checks["space"]["required"] = false;
+  if (const std::string corrupt = alarm_message(ctx_.applied().alarms, kv::Alarm::Kind::kCorrupt);
+      !corrupt.empty()) {
+    report("corruption", corrupt);
+    checks["corruption"]["required"] = false;
+  }
   if (ctx_.options().certificate_problem) {
     report("certificate", ctx_.options().certificate_problem());
     checks["certificate"]["required"] = false;
@@ -88,6 +100,15 @@ void Health::check(ControlPtr control) const {
   out["checks"] = std::move(checks);
   if (!ctx_.identity().zone.name.empty()) out["zone"] = ctx_.identity().zone.name;
   control->finish(ok ? Code::kOk : Code::kUnreachable, reasons, text_of(out));
+}
+
+void Health::log_alarms(const kv::Alarms& next) const {
+  if (next == ctx_.applied().alarms) return;
+  if (next.empty()) {
+    KVS_LOG(kInfo, "node", "all alarms are cleared");
+  } else {
+    KVS_LOG(kError, "node", "{}", kv::check_growth(next).message());
+  }
 }
 
 // Returns why writes are delayed, or "" if they are not.

@@ -39,6 +39,9 @@ class Health {
   // `no_leader` is missing_leader().why. It is logged if it persists.
   void tick(uint64_t now_ms, const std::string& no_leader);
 
+  // Logs how `next` differs from the applied alarms.
+  void log_alarms(const kv::Alarms& next) const;
+
  private:
   MissingLeader missing_members() const;
   std::string slow_disk() const;

@@ -94,6 +94,14 @@ ordered_json health_summary(const std::string& response) {
   return out;
 }
 
+void add_maintenance(const QuotaUsage& usage, const Context& ctx, ordered_json* out) {
+  (*out)["earlier_compacted_revision"] = ctx.earlier_compaction();
+  (*out)["quota"] = {{"bytes", usage.bytes}, {"bytes_max", usage.bytes_max}};
+  ordered_json& list = (*out)["alarms"] = ordered_json::array();
+  for (const kv::Alarm& alarm : ctx.applied().alarms)
+    list.push_back({{"alarm", kv::alarm_name(alarm.kind)}, {"member", alarm.member}});
+}
+
 void add_levels(const LevelCheck& check, uint32_t level, ordered_json* out) {
   const auto oldest = std::ranges::min(check.members(), {}, &MemberLevel::level_max);
   (*out)["feature_level"] = level;
@@ -108,6 +116,7 @@ void add_levels(const LevelCheck& check, uint32_t level, ordered_json* out) {
 struct StatusReport::Inquiry {
   ControlPtr control;
   size_t outstanding = 1;  // includes cluster_status(), because a request may complete at once
+  bool with_maintenance = false;
   std::string leaders_members;
   std::map<std::string, std::string> health;  // by id_text()
 };
@@ -116,11 +125,13 @@ void StatusReport::cluster_status(ControlPtr control) {
   JsonFields args(control->json);
   const bool local = args.boolean("local", false);
   const bool with_health = args.boolean("health", false);
+  const bool with_maintenance = args.boolean("maintenance", false);
   if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
   if (local && with_health)
     return control->fail(invalid_argument("'health' asks other nodes: omit 'local'"));
   const auto inquiry = std::make_shared<Inquiry>();
   inquiry->control = std::move(control);
+  inquiry->with_maintenance = with_maintenance;
   const raft::NodeId leader = ctx_.raft().leader();
   if (!local && leader && peers_.is_connected(leader))
     forwarder_.forward(make_request(inquiry, "cluster.members", &inquiry->leaders_members));
@@ -202,6 +213,7 @@ std::string StatusReport::status_json(const Inquiry& inquiry) const {
   out["revision"] = ctx_.applied().revision;
   out["compacted_revision"] = ctx_.applied().compacted_revision;
   out["db_bytes"] = state_bytes_;
+  if (inquiry.with_maintenance) add_maintenance(quota_usage(), ctx_, &out);
   if (ctx_.options().group != 0) {
     out["group"] = ctx_.options().group;
     out["keys"] = ctx_.applied().stored_keys;

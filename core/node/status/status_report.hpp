@@ -12,6 +12,7 @@
 #include "node/members/peer_directory.hpp"
 #include "node/requests/disk_reserve.hpp"
 #include "node/requests/forwarder.hpp"
+#include "node/requests/quota.hpp"
 #include "node/status/health.hpp"
 
 namespace kvstore::node {
@@ -37,6 +38,9 @@ class StatusReport {
   void cluster_members(ControlPtr control) const;
 
   void set_state_bytes(uint64_t bytes) { state_bytes_ = bytes; }
+  QuotaUsage quota_usage() const {
+    return node::quota_usage(ctx_.options(), ctx_.applied(), state_bytes_, reserve_.free_bytes());
+  }
 
  private:
   struct Inquiry;

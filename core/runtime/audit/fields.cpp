@@ -19,8 +19,8 @@ namespace {
 using Json = nlohmann::json;
 
 // The arguments that are copied.  All others are left out, so that a new secret stays out too.
-constexpr const char* kTextArguments[] = {"name",  "user",    "role",   "label",
-                                          "state", "node_id", "address"};
+constexpr const char* kTextArguments[] = {"name",  "user",    "role",    "label",
+                                          "state", "node_id", "address", "alarm"};
 // Only for the verbs that move replicas.  In others, such a field could hold a password.
 constexpr const char* kNodeArguments[] = {"from", "to", "old", "new"};
 constexpr const char* kListArguments[] = {"roles", "access", "capabilities", "nodes"};

@@ -27,6 +27,13 @@ bool is_marked_catching_up(const std::string& data_dir) {
 }
 
 void AuthStartup::after_round(const Node& node) {
+  if (gate_->options().warns_of_open_peers && !has_warned_ && gate_->parts().group == 0 &&
+      gate_->enforces()) {
+    has_warned_ = true;
+    KVS_LOG(kWarn, "auth",
+            "anyone who can reach the Raft port can bypass auth: use TLS with a CA between the "
+            "members");
+  }
   if (marked_ && !gate_->catching_up()) remove_mark_when_safe(node);
   if (!gate_->catching_up() && !gate_->awaits_administrator()) return;
   const uint64_t now_ms = gate_->parts().clock->now_ms();

@@ -35,6 +35,7 @@ class AuthStartup {
   Gate* const gate_;
   const std::string data_dir_;
   bool marked_;
+  bool has_warned_ = false;
   std::optional<uint64_t> safe_index_;        // the mark stays until this index is durable
   std::atomic<uint64_t> next_attempt_ms_{0};  // UINT64_MAX during an attempt
   std::string last_problem_;                  // used only during an attempt

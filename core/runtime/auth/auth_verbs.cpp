@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include <kvstore/sdk/text/host_port.hpp>
 #include <kvstore/sdk/text/json.hpp>
 
 #include <fmt/format.h>
@@ -44,6 +45,15 @@ Status check_member_list(const std::string& status_json) {
                       "remove {}",
                       fmt::join(silent, ", ")),
           Reason::kNoContact};
+}
+
+bool are_all_on_loopback(const std::string& status_json) {
+  const auto members =
+      sdk::parse_json<nlohmann::json>(status_json).value("members", nlohmann::json::array());
+  return std::all_of(members.begin(), members.end(), [](const nlohmann::json& member) {
+    const auto address = sdk::parse_host_port(member.value("address", ""));
+    return address && address->is_loopback();
+  });
 }
 
 }  // namespace
@@ -91,6 +101,7 @@ struct AuthVerbs::Job {
   bool secure = false;
   std::string password_hash = {};
   bool members_checked = false;
+  bool members_are_local = false;
   bool counted = false;  // by count_change()
 
   std::string source() const { return std::to_string(verdict.caller.user); }
@@ -154,7 +165,7 @@ void AuthVerbs::step(const JobPtr& job) {
   }
   const bool turns_on = wants_on && rules->mode() != kv::auth::Mode::kOn;
   if (turns_on && !job->members_checked) return check_members(job);
-  execute(job, *rules, turns_on, mode && mode->force);
+  execute(job, *rules, turns_on, (mode && mode->force) || job->members_are_local);
 }
 
 void AuthVerbs::check_members(const JobPtr& job) {
@@ -168,6 +179,8 @@ void AuthVerbs::check_members(const JobPtr& job) {
                                                       : Status(outcome.code, outcome.message);
       if (!status.ok()) return finish(job, status);
       job->members_checked = true;
+      job->members_are_local =
+          gate_->options().trusts_loopback && are_all_on_loopback(outcome.json);
       step(job);
     });
   });
@@ -236,7 +249,7 @@ Status AuthVerbs::check_turning_on(const kv::auth::Rules& rules, bool force) con
   if (peers_tls_required_ || force) return Status();
   return {Code::kConflict,
           "anyone who can reach the Raft port could bypass auth: set tls.peers to 'required', or "
-          "use 'force'"};
+          "use 'force'; kvstore-etcd needs https:// peer URLs and --peer-trusted-ca-file"};
 }
 
 void AuthVerbs::finish(const JobPtr& job, const Status& status, std::string json) {

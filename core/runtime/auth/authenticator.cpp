@@ -176,7 +176,8 @@ Identified Authenticator::identify_password(const kv::auth::Rules& rules, Bytes 
   const size_t colon = pair.find(':');
   if (colon == 0 || colon > kv::auth::kNameBytesMax) return wrong_password();
   const Bytes name = Bytes(pair).substr(0, colon), password = Bytes(pair).substr(colon + 1);
-  if (!kv::auth::is_valid_password(password)) return wrong_password();
+  if (password.empty() ? !parts_.empty_passwords : !kv::auth::is_valid_password(password))
+    return wrong_password();
 
   const kv::auth::User* user = rules.user(name);
   const std::string hash = user != nullptr ? user->password_hash : "";

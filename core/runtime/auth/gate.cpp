@@ -77,7 +77,8 @@ Gate::Gate(Parts parts, AuthOptions options)
       metrics_(parts_.metrics),
       authenticator_(
           {[this] { return parts_.clock->now_ms(); }, [this] { return parts_.clock->wall_ms(); },
-           parts_.cluster_id, options_.session_ms, &parts_.shared->attempts, parts_.group},
+           parts_.cluster_id, options_.session_ms, &parts_.shared->attempts, parts_.group,
+           options_.empty_passwords},
           options_.hash_cost),
       catching_up_(parts_.catching_up) {
   worker_.start("kvs-auth", parts_.pool, [](std::vector<std::function<void()>>* tasks) {

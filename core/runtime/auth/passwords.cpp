@@ -47,7 +47,8 @@ Result<std::string> hash_password(Bytes password, uint64_t cost) {
 }
 
 bool password_matches(Bytes password, const std::string& hash) {
-  return is_valid_password(password) && secrets_equal(run_crypt(password, hash), hash);
+  return (password.empty() || is_valid_password(password)) &&
+         secrets_equal(run_crypt(password, hash), hash);
 }
 
 }  // namespace kvstore::node::runtime

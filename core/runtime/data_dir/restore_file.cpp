@@ -198,6 +198,7 @@ bool is_omitted(const RestoreFile& file, const wire::SnapshotPair& pair) {
   if (pair.table != kv::kTableSystem) return false;
   // The catalog lists replicas of the old cluster, and only the catalog can change a store's quota.
   if (pair.key == kv::kCatalogKey || pair.key == kv::kStoreUsageKey) return true;
+  if (pair.key == kv::kAlarmsKey) return true;  // they concern the old cluster
   // The copy of a standby is a primary, and no mirror follows it yet.
   if (pair.key == kv::kMirrorKey || pair.key == kv::kEventBoundsKey ||
       pair.key.starts_with(kv::kEventPrefix))
@@ -241,6 +242,11 @@ bool is_first_member(const ServerOptions& options) {
   return options.node.initial_members.front().name == options.name;
 }
 
+// Each member of etcd has its own database, and the first one may have been behind.
+bool has_precedence(const ServerOptions& options, const nlohmann::json& plan) {
+  return is_first_member(options) && !plan.contains("etcd_member");
+}
+
 // Returns the moment that this node announces.  The first member announces none if the operator
 // restored it by hand or chose the moment, because they may want an old one.
 Result<wire::BackupMoment> read_moment(const ServerOptions& options) {
@@ -250,7 +256,7 @@ Result<wire::BackupMoment> read_moment(const ServerOptions& options) {
   const nlohmann::json plan = nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
   if (!plan.is_object())
     return invalid(fmt::format("{} cannot be read: {}", path, restore_again(path)));
-  if (is_first_member(options) && (!plan.contains("if_new") || plan.contains("chosen")))
+  if (has_precedence(options, plan) && (!plan.contains("if_new") || plan.contains("chosen")))
     return wire::BackupMoment();
   const auto number = [&](const char* name) -> uint64_t {
     const nlohmann::json::json_pointer pointer(name);
@@ -300,9 +306,9 @@ Status defer_restore(ServerOptions* options) {
 
 Status check_may_join(const ServerOptions& options, const wire::ClusterId& cluster) {
   std::ifstream in(options.data_dir + "/" + wire::kRestorePlanName);
-  if (nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false).contains("if_new"))
-    return Status();
-  if (!is_first_member(options)) {
+  const nlohmann::json plan = nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
+  if (plan.contains("if_new")) return Status();
+  if (!has_precedence(options, plan)) {
     const Result<wire::SnapshotFileHeader> header = read_restore_header(options);
     if (!header || header->cluster != cluster) return Status();
   }
@@ -342,7 +348,7 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
     return Status(Code::kInvalid,
                   fmt::format("{} is waiting to be restored: start with --bootstrap or "
                               "--initial-members to create a new cluster from it, or empty the "
-                              "directory",
+                              "directory; kvstore-etcd needs --initial-cluster-state new",
                               found.path));
   }
   if (!read.ok()) return read;

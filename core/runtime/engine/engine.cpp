@@ -65,7 +65,7 @@ Engine::Engine(const Parts& parts, const ServerOptions& options)
              [this] { return cluster_id(); }, limits_.request_timeout_ms,
              is_marked_catching_up(options.data_dir), options.node.group, parts.owner, parts.pool},
             options.auth),
-      auth_verbs_(&gate_, options.peers_tls_required),
+      auth_verbs_(&gate_, options.peers_tls_required && options.auth.verifies_peers),
       auth_startup_(&gate_, options.data_dir) {
   parts_.state->set_release_view([this] { return release_oldest_view(&view_holders_); });
   parts_.watches->attach(&gate_);

@@ -141,6 +141,8 @@ class Engine {
   // Puts rejected because their lease does not exist, or because there are too many leases.
   std::atomic<uint64_t>& puts_without_lease() { return puts_without_lease_; }
   std::atomic<uint64_t>& puts_above_leases() { return puts_above_leases_; }
+  // Writes that timed out or found no leader, and that are not in the metrics yet.
+  std::atomic<uint64_t>& failed_proposals() { return failed_proposals_; }
 
   uint64_t next_upload_id();
 
@@ -161,6 +163,7 @@ class Engine {
   std::atomic<bool> disk_low_{false};
   std::atomic<uint64_t> puts_without_lease_{0};
   std::atomic<uint64_t> puts_above_leases_{0};
+  std::atomic<uint64_t> failed_proposals_{0};
   std::atomic<uint64_t> upload_seed_;
   std::atomic<uint64_t> lease_until_ms_{0};
   std::atomic<uint64_t> commit_index_{0};

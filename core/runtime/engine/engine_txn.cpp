@@ -67,6 +67,9 @@ void deliver(Engine::Frontend* frontend, const ProposalOutcome& outcome, const A
   r.json = plugin::to_slice(reason_json(reason));
   if (reason == Reason::kLeaseNotFound) ++frontend->engine().puts_without_lease();
   if (reason == Reason::kTooManyLeases) ++frontend->engine().puts_above_leases();
+  if (outcome.code == Code::kTimeout || outcome.code == Code::kUnreachable ||
+      outcome.code == Code::kIndeterminate)
+    ++frontend->engine().failed_proposals();
   Gate& gate = frontend->engine().gate();
   gate.metrics().refused(outcome.code, reason);
   // A node that has applied a new write is up to date, and must serve reads of it at once.

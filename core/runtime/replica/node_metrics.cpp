@@ -179,14 +179,16 @@ constexpr MetricRow kMetricRows[] = {
 
 }  // namespace
 
-NodeMetrics::NodeMetrics(const kvs_metrics* metrics, PeerMetrics* peers) : peers_(peers) {
+NodeMetrics::NodeMetrics(const kvs_metrics* metrics, PeerMetrics* peers, bool has_etcd_metrics)
+    : peers_(peers) {
+  if (has_etcd_metrics) etcd_.emplace(metrics);
   for (const MetricRow& row : kMetricRows) {
     const uint32_t kind = row.is_counter() ? KVS_METRIC_COUNTER : KVS_METRIC_GAUGE;
     series_.push_back({plugin::Metric(metrics, kind, row.name, row.help, row.labels)});
   }
 }
 
-void NodeMetrics::update(const Node& node, Engine& engine, uint64_t now_ms) {
+void NodeMetrics::update(Node& node, Engine& engine, uint64_t now_ms) {
   if (now_ms - last_ms_ < kIntervalMs) return;
   last_ms_ = now_ms;
   const Sources sources{node, node.raft(), engine, disk_, now_ms};
@@ -203,6 +205,7 @@ void NodeMetrics::update(const Node& node, Engine& engine, uint64_t now_ms) {
     series.value = value;
   }
   update_peers(node);
+  if (etcd_) etcd_->update(node, engine, now_ms);
 }
 
 void NodeMetrics::update_peers(const Node& node) {

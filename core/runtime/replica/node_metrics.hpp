@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include <kvstore/abi/host.h>
@@ -9,6 +10,7 @@
 #include "node/node.hpp"
 #include "runtime/engine/engine.hpp"
 #include "runtime/peers/peer_metrics.hpp"
+#include "runtime/replica/etcd_metrics.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -22,10 +24,10 @@ class NodeMetrics {
   };
 
   // If `metrics` is null, nothing is recorded.  `peers` may be null too.
-  NodeMetrics(const kvs_metrics* metrics, PeerMetrics* peers);
+  NodeMetrics(const kvs_metrics* metrics, PeerMetrics* peers, bool has_etcd_metrics);
 
   // Updates every series, at most once per kIntervalMs.
-  void update(const Node& node, Engine& engine, uint64_t now_ms);
+  void update(Node& node, Engine& engine, uint64_t now_ms);
   // Sets the disk usage that update() exports.
   void set_disk(const Disk& disk) { disk_ = disk; }
 
@@ -40,6 +42,7 @@ class NodeMetrics {
 
   PeerMetrics* peers_;
   std::vector<Series> series_;  // one per row of the table in node_metrics.cpp
+  std::optional<EtcdMetrics> etcd_;
   Disk disk_;
   uint64_t last_ms_ = 0;
 };

@@ -60,7 +60,8 @@ Status Replica::start(const Role& role) {
                     snapshots_.get(), this};
   node_ = std::make_unique<Node>(std::move(start), ports);
   if (role.is_removed) node_->on_removed();
-  metrics_ = std::make_unique<NodeMetrics>(options_.metrics, process_.peer_metrics);
+  metrics_ = std::make_unique<NodeMetrics>(options_.metrics, process_.peer_metrics,
+                                           options_.has_etcd_metrics && options_.node.group == 0);
   if (node_->failed()) return {Code::kCorrupt, "the recorded membership is damaged"};
   start_threads();
   return Status();

@@ -16,6 +16,10 @@ namespace {
 using nlohmann::json;
 
 constexpr const char* kRootName = "root";
+// The verb takes no empty password, so this bcrypt hash of one is imported.  A salt would protect
+// nothing.
+constexpr const char* kEmptyPasswordHash =
+    "$2b$10$......................F5mzCEQ5E01or2Zs1UUMeqS/7rfVb16";
 // As a range's end, it means that there is none.
 constexpr std::string_view kOpenEnd("\0", 1);
 
@@ -142,10 +146,19 @@ json user_with_password(const Request& request) {
   return user;
 }
 
+// Removes an empty password from the arguments, if it is allowed.  Returns true if there was one.
+bool take_empty_password(const Call& call, json* user) {
+  const auto found = user->find("password");
+  if (!call.context().options.etcd_rules || found == user->end() || *found != "") return false;
+  user->erase(found);
+  return true;
+}
+
 Task<> user_add(Call& call, const pb::AuthUserAddRequest& request,
                 pb::AuthUserAddResponse* response) {
   if (request.name().empty()) throw etcd_error(Code::kInvalidArgument, "user name is empty");
   json user = request.options().no_password() ? named(request.name()) : user_with_password(request);
+  if (take_empty_password(call, &user)) user["password_hash"] = kEmptyPasswordHash;
   user["exists"] = false;
   co_await change_rules(call, "auth.user.put", user, response);
 }
@@ -153,6 +166,7 @@ Task<> user_add(Call& call, const pb::AuthUserAddRequest& request,
 Task<> user_change_password(Call& call, const pb::AuthUserChangePasswordRequest& request,
                             pb::AuthUserChangePasswordResponse* response) {
   json user = user_with_password(request);
+  if (take_empty_password(call, &user)) user["password"] = nullptr;  // in etcd, no login works then
   user["exists"] = true;
   co_await change_rules(call, "auth.user.put", user, response);
 }

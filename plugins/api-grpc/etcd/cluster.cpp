@@ -15,6 +15,8 @@ namespace kvstore::grpc::etcd {
 namespace {
 
 std::string member_url(bool uses_tls, const std::string& address) {
+  if (address.starts_with(sdk::kUnixPrefix))
+    return (uses_tls ? "unixs://" : "unix://") + address.substr(sdk::kUnixPrefix.size());
   return (uses_tls ? "https://" : "http://") + address;
 }
 
@@ -33,14 +35,18 @@ MemberView& require_member(ClusterView* cluster, uint64_t id) {
   return found->second;
 }
 
-// Client URLs have the scheme of the call, because a client uses one scheme for all endpoints.
+// Where TLS is optional, client URLs have the scheme of the call, because a client uses one scheme
+// for all endpoints.
 void describe_member(const Call& call, uint64_t id, const MemberView& member, pb::Member* out) {
   const sdk::Tls peers(call.context().host.raw(), KVS_TLS_PEERS);
+  const sdk::Tls clients(call.context().host.raw(), KVS_TLS_CLIENTS);
+  const bool needs_tls = clients.mode() == KVS_TLS_REQUIRED && !call.context().options.is_plain;
   out->set_id(id);
   if (!member.is_pending) out->set_name(member.name);  // clients show it as unstarted otherwise
   out->add_peerurls(member_url(peers.mode() == KVS_TLS_REQUIRED, member.peer_address));
   if (!member.client_address.empty())
-    out->add_clienturls(member_url(call.metadata().is_encrypted, member.client_address));
+    out->add_clienturls(
+        member_url(needs_tls || call.metadata().is_encrypted, member.client_address));
   out->set_islearner(member.is_learner);
 }
 
@@ -70,13 +76,21 @@ Task<> member_list(Call& call, const pb::MemberListRequest& request,
   describe_members(call, cluster, response);
 }
 
+// Returns the arguments that cluster.add and cluster.remove have in common.
+nlohmann::json new_change(const Call& call) {
+  constexpr uint64_t kStableMs = 5'000;  // as in etcd
+  nlohmann::json change;
+  if (call.context().options.strict_reconfig_check) change["stable_ms"] = kStableMs;
+  return change;
+}
+
 Task<> member_add(Call& call, const pb::MemberAddRequest& request,
                   pb::MemberAddResponse* response) {
   MemberView member;
   member.peer_address = parse_peer_urls(request.peerurls());
   member.is_learner = request.islearner();
   ClusterView cluster = co_await view_cluster_linearizably(call);
-  nlohmann::json change;
+  nlohmann::json change = new_change(call);
   change["address"] = member.peer_address;
   change["learner"] = member.is_learner;
   const nlohmann::json added = co_await control(call, "cluster.add", change);
@@ -89,9 +103,17 @@ Task<> member_add(Call& call, const pb::MemberAddRequest& request,
 Task<> member_remove(Call& call, const pb::MemberRemoveRequest& request,
                      pb::MemberRemoveResponse* response) {
   ClusterView cluster = co_await view_cluster_linearizably(call);
-  nlohmann::json change;
+  nlohmann::json change = new_change(call);
   change["node_id"] = require_member(&cluster, request.id()).name;
-  co_await control(call, "cluster.remove", change);
+  try {
+    co_await control(call, "cluster.remove", change);
+  } catch (const EngineError& error) {
+    const auto is_voter = [](const auto& entry) { return entry.second.is_voter; };
+    const bool is_last = std::ranges::count_if(cluster.members, is_voter) == 1;
+    if (error.code != "quorum_loss" || !is_last || !call.context().options.etcd_rules) throw;
+    throw etcd_error(Code::kFailedPrecondition,
+                     "re-configuration failed due to not enough started members");
+  }
   cluster.members.erase(request.id());
   describe_members(call, cluster, response);
 }

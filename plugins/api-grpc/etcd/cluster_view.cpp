@@ -20,7 +20,6 @@ MemberView to_member_view(const nlohmann::json& member, const std::string& api_n
   view.is_learner = member.value("stays_learner", false);
   const bool is_healthy = member.value("healthy", false);
   view.is_replicating = is_healthy && member.value("state", "") == "replicate";
-  view.is_space_low = is_healthy && member.value("space_low", false);
   return view;
 }
 
@@ -29,9 +28,15 @@ ClusterView to_cluster_view(const nlohmann::json& status, const std::string& api
   for (const nlohmann::json& member : status.at("members")) {
     // A leader with an older version reports pending members without an id.
     // Clients would use a host-only node as an endpoint.
-    if (member.contains("id") && member.value("role", "") != "host")
-      view.members[member_id_of(member)] = to_member_view(member, api_name);
+    if (!member.contains("id") || member.value("role", "") == "host") continue;
+    view.members[member_id_of(member)] = to_member_view(member, api_name);
+    if (member.value("healthy", false) && member.value("space_low", false))
+      view.alarms.insert({member_id_of(member), "NOSPACE"});
   }
+  for (const nlohmann::json& alarm : status.value("alarms", nlohmann::json::array()))
+    view.raised_alarms.insert(
+        {alarm.at("member").get<uint64_t>(), alarm.at("alarm").get<std::string>()});
+  view.alarms.insert(view.raised_alarms.begin(), view.raised_alarms.end());
   view.self = member_id_of(status.at("node"));
   if (!status.at("leader").is_null()) view.leader = member_id_of(status.at("leader"));
   status.at("term").get_to(view.term);
@@ -39,12 +44,19 @@ ClusterView to_cluster_view(const nlohmann::json& status, const std::string& api
   status.at("applied_index").get_to(view.applied_index);
   status.at("revision").get_to(view.revision);
   status.at("compacted_revision").get_to(view.compacted_revision);
+  view.earlier_compacted_revision =
+      status.value("earlier_compacted_revision", view.compacted_revision);
   status.at("db_bytes").get_to(view.db_bytes);
+  if (status.contains("quota")) {  // an older host has none
+    status["quota"].at("bytes").get_to(view.db_bytes);
+    status["quota"].at("bytes_max").get_to(view.db_bytes_max);
+  }
   return view;
 }
 
 Task<ClusterView> view_cluster_as(Call& call, std::optional<kvs_call> caller) {
   nlohmann::json request = nlohmann::json::object();
+  request["maintenance"] = true;
   // Anyone can cause the plugin's own call, so it must not wait for the leader.
   if (!caller) request["local"] = true;
   const nlohmann::json status = co_await control(call, caller, "cluster.status", request);

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 
 #include "etcd/protocol.hpp"
@@ -17,18 +18,25 @@ struct MemberView {
   bool is_voter = false;
   // A member that will be promoted automatically is neither a voter nor a learner.
   bool is_learner = false;
-  // These two are false if the leader did not respond.
-  bool is_replicating = false;
-  bool is_space_low = false;
+  bool is_replicating = false;  // false if the leader did not respond
+};
+
+struct AlarmView {
+  uint64_t member = 0;
+  std::string name;  // "NOSPACE" or "CORRUPT"
+  auto operator<=>(const AlarmView&) const = default;
 };
 
 struct ClusterView {
   std::map<uint64_t, MemberView> members;  // by the ids that clients see
   uint64_t self = 0;
   uint64_t leader = 0;  // 0: none
+  std::set<AlarmView> raised_alarms;
+  std::set<AlarmView> alarms;  // these, and NOSPACE for each member whose disk is nearly full
   // The remaining fields describe this node.
   uint64_t term = 0, commit_index = 0, applied_index = 0;
-  uint64_t revision = 0, compacted_revision = 0, db_bytes = 0;
+  uint64_t revision = 0, compacted_revision = 0, earlier_compacted_revision = 0;
+  uint64_t db_bytes = 0, db_bytes_max = 0;
 };
 
 // Returns the id that clients see for a member in the response of a verb.

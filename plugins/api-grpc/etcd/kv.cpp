@@ -67,6 +67,8 @@ Task<> range_by_default(Call& call, const pb::RangeRequest& request, pb::RangeRe
   co_await range(call, request, response);
 }
 
+}  // namespace
+
 Task<> handle_range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response) {
   const bool has_default = call.context().options.default_read.consistency != KVS_READ_LINEARIZABLE;
   // A stale node may not have reached a revision that the client has seen.
@@ -75,8 +77,6 @@ Task<> handle_range(Call& call, const pb::RangeRequest& request, pb::RangeRespon
     return range_by_default(call, request, response);
   return range(call, request, response);
 }
-
-}  // namespace
 
 Task<> range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response) {
   const uint32_t consistency = request.serializable() ? KVS_READ_STALE : KVS_READ_LINEARIZABLE;
@@ -134,6 +134,7 @@ Task<> delete_range(Call& call, const pb::DeleteRangeRequest& request,
 
 void add_kv_service(Router* router) {
   router->add(kProtocol, "/etcdserverpb.KV/Range", handle_range);
+  router->add(kProtocol, "/etcdserverpb.KV/RangeStream", range_stream);
   router->add(kProtocol, "/etcdserverpb.KV/Put", put);
   router->add(kProtocol, "/etcdserverpb.KV/DeleteRange", delete_range);
   router->add(kProtocol, "/etcdserverpb.KV/Txn", txn);

@@ -14,4 +14,8 @@ Task<> delete_range(Call& call, const pb::DeleteRangeRequest& request,
                     pb::DeleteRangeResponse* response);
 Task<> txn(Call& call, const pb::TxnRequest& request, pb::TxnResponse* response);
 
+// Unlike range(), these apply the option default_consistency.
+Task<> handle_range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response);
+Task<> range_stream(Call& call, const pb::RangeRequest& request);
+
 }  // namespace kvstore::grpc::etcd

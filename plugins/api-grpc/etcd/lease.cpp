@@ -39,10 +39,11 @@ int64_t whole_seconds(const json& milliseconds) {
 
 // Runs a verb on one lease.  Returns null if the lease does not exist.
 Task<json> control_lease(Call& call, kvs_call options, const char* verb, int64_t id,
-                         std::string_view after_key = {}) {
+                         std::string_view after_key = {}, bool needs_all_keys = false) {
   json request, response;
   request["id"] = id;
   if (!after_key.empty()) request["after_base64"] = sdk::base64_encode(after_key);
+  if (needs_all_keys) request["all_keys"] = true;
   try {
     if (id > 0) {
       json found = co_await control(call, options, verb, request);
@@ -58,6 +59,7 @@ Task<int64_t> create_lease(Call& call, int64_t id, int64_t ttl_seconds) {
   json request;
   request["id"] = id;
   request["ttl_ms"] = ttl_seconds * 1000;
+  if (call.context().options.etcd_rules) request["shared"] = true;
   const json lease = co_await control(call, "lease.grant", request);
   co_return lease.at("id").get<int64_t>();
 }
@@ -148,10 +150,11 @@ std::string decode_lease_key(const json& entry) {
 
 Task<> lease_time_to_live(Call& call, const pb::LeaseTimeToLiveRequest& request,
                           pb::LeaseTimeToLiveResponse* response) {
+  const bool needs_all_keys = request.keys() && call.context().options.etcd_refusals;
   std::string last_key;
   while (true) {
-    const json page =
-        co_await control_lease(call, engine_call(call), "lease.get", request.id(), last_key);
+    const json page = co_await control_lease(call, engine_call(call), "lease.get", request.id(),
+                                             last_key, needs_all_keys);
     if (page.is_null()) {
       response->Clear();
       response->set_ttl(-1);
@@ -179,15 +182,29 @@ Task<> lease_time_to_live(Call& call, const pb::LeaseTimeToLiveRequest& request,
   set_header(call, revision, response->mutable_header());
 }
 
+// Throws unless the client can read all keys of these leases.
+Task<> require_readable(Call& call, const json& leases) {
+  pb::LeaseTimeToLiveRequest request;
+  request.set_keys(true);
+  for (const json& lease : leases) {
+    request.set_id(lease.at("id").get<int64_t>());
+    pb::LeaseTimeToLiveResponse ignored;
+    co_await lease_time_to_live(call, request, &ignored);
+    call.check_active();
+  }
+}
+
 Task<> lease_leases(Call& call, const pb::LeaseLeasesRequest&, pb::LeaseLeasesResponse* response) {
   json request = json::object();
+  if (call.context().options.etcd_refusals) request["all"] = true;
   while (true) {
     const json page = co_await control(call, "lease.list", request);
     const json& leases = page.at("leases");
+    if (page.value("restricted", false)) co_await require_readable(call, leases);
     call.reserve_memory(leases.size() * sizeof(pb::LeaseStatus));
     for (const json& lease : leases) response->add_leases()->set_id(lease.at("id").get<int64_t>());
     if (!page.at("more").get<bool>()) break;
-    request["after"] = leases.back().at("id");
+    request["after"] = page.contains("after") ? page.at("after") : leases.back().at("id");
     call.check_active();
   }
   const uint64_t revision = co_await local_revision(call);

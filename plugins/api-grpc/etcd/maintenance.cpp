@@ -26,7 +26,10 @@ Task<> report_status(Call& call, const pb::StatusRequest&, pb::StatusResponse* r
   const uint64_t revision = co_await local_revision(call);
   set_header(call, revision, response->mutable_header());
   response->set_version(call.context().options.emulated_version);
-  response->set_dbsize(static_cast<int64_t>(cluster.db_bytes));
+  response->set_storageversion(call.context().options.storage_version());
+  // etcdctl divides by the size.
+  response->set_dbsize(static_cast<int64_t>(std::max<uint64_t>(cluster.db_bytes, 1)));
+  response->set_dbsizequota(static_cast<int64_t>(cluster.db_bytes_max));
   response->set_dbsizeinuse(response->dbsize());  // Defragment would free nothing
   response->set_leader(cluster.leader);
   response->set_raftindex(cluster.commit_index);
@@ -36,25 +39,38 @@ Task<> report_status(Call& call, const pb::StatusRequest&, pb::StatusResponse* r
   if (cluster.leader == 0) response->add_errors("etcdserver: no leader");
   for (const auto& [id, member] : cluster.members) {
     if (id == cluster.self) response->set_islearner(member.is_learner);
-    if (member.is_space_low)
-      response->add_errors("memberID:" + std::to_string(id) + " alarm:NOSPACE ");
   }
+  for (const AlarmView& alarm : cluster.alarms)
+    response->add_errors("memberID:" + std::to_string(alarm.member) + " alarm:" + alarm.name + " ");
 }
 
-// Alarms are not stored.  A member has the alarm NOSPACE exactly while its disk is nearly full.
-Task<> report_alarms(Call& call, const pb::AlarmRequest& request, pb::AlarmResponse* response) {
+void add_alarm(const AlarmView& alarm, pb::AlarmResponse* response) {
+  pb::AlarmMember* entry = response->add_alarms();
+  entry->set_memberid(alarm.member);
+  entry->set_alarm(alarm.name == "CORRUPT" ? pb::CORRUPT : pb::NOSPACE);
+}
+
+// The alarm of a nearly full disk cannot be cleared.  It ends when there is space again.
+Task<> handle_alarm(Call& call, const pb::AlarmRequest& request, pb::AlarmResponse* response) {
   const ClusterView cluster = co_await view_cluster_linearizably(call);
-  if (request.action() == pb::AlarmRequest::ACTIVATE) {
-    throw Status(Code::kUnimplemented, "kvstore raises and clears alarms automatically");
-  }
   set_header(call, cluster.revision, response->mutable_header());
-  if (request.action() != pb::AlarmRequest::GET || request.alarm() == pb::CORRUPT) co_return;
-  for (const auto& [id, member] : cluster.members) {
-    if (!member.is_space_low) continue;
-    pb::AlarmMember* entry = response->add_alarms();
-    entry->set_memberid(id);
-    entry->set_alarm(pb::NOSPACE);
+  const AlarmView wanted{request.memberid(), pb::AlarmType_Name(request.alarm())};
+  if (request.action() == pb::AlarmRequest::GET) {
+    for (const AlarmView& alarm : cluster.alarms) {
+      if (request.alarm() == pb::NONE || alarm.name == wanted.name) add_alarm(alarm, response);
+    }
+    co_return;
   }
+  const bool raises = request.action() == pb::AlarmRequest::ACTIVATE && request.alarm() != pb::NONE;
+  const bool clears =
+      request.action() == pb::AlarmRequest::DEACTIVATE && cluster.raised_alarms.contains(wanted);
+  if (!raises && !clears) co_return;
+  const char* const verb = raises ? "alarm.raise" : "alarm.clear";
+  nlohmann::json arguments;
+  arguments["alarm"] = wanted.name;
+  arguments["member"] = wanted.member;
+  const nlohmann::json result = co_await control(call, verb, arguments);
+  if (raises || result.at("changed") == true) add_alarm(wanted, response);
 }
 
 // Returns the CRC-32C of all keys with their values and metadata.
@@ -69,6 +85,8 @@ uint32_t hash_all_keys(const Call& call, const Reader& reader) {
     add(item.key.data, item.key.len);
     add(item.value.data, item.value.len);
   });
+  // Clients take 0 for a missing hash.  etcd hashes the name of its table first.
+  if (hash == 0 && call.context().options.etcd_rules) add("key", 3);
   return hash;
 }
 
@@ -83,7 +101,10 @@ Task<> hash_at_revision(Call& call, const pb::HashKVRequest& request,
   co_await read(call, read_options(KVS_READ_STALE, revision), compute, ReadCost::kScan);
   set_header(call, std::max(revision, cluster.revision), response->mutable_header());
   response->set_hash_revision(static_cast<int64_t>(revision));
-  const auto compacted = static_cast<int64_t>(cluster.compacted_revision);
+  auto compacted = static_cast<int64_t>(cluster.compacted_revision);
+  // For this revision, etcd returns the result that it has computed just before the compaction.
+  if (request.revision() == compacted && call.context().options.etcd_rules)
+    compacted = static_cast<int64_t>(cluster.earlier_compacted_revision);
   response->set_compact_revision(compacted == 0 ? -1 : compacted);
 }
 
@@ -137,6 +158,7 @@ Task<> await_snapshot_client(Call& call) {
 Task<> send_snapshot(Call& call, const pb::SnapshotRequest&) {
   PaddedSnapshot snapshot(call);
   pb::SnapshotResponse response;
+  response.set_version(call.context().options.storage_version());
   // The size is not known in advance.  This lower bound tells clients that more will follow.
   response.set_remaining_bytes(kSnapshotDigestBytes);
   const auto read_piece = [&] { response.set_blob(snapshot.next()); };
@@ -168,9 +190,11 @@ Task<> require_user(Call& call) {
   co_await local_revision(call);
 }
 
-// The storage engines reclaim space automatically.
+// The storage engines reclaim space automatically.  Only the log can be shortened on request.
 Task<> defragment(Call& call, const pb::DefragmentRequest&, pb::DefragmentResponse*) {
-  return require_user(call);
+  co_await require_user(call);
+  const nlohmann::json nothing = nlohmann::json::object();
+  if (call.context().options.etcd_refusals) co_await control(call, "admin.snapshot", nothing);
 }
 
 Task<> refuse_downgrade(Call& call, const pb::DowngradeRequest& request, pb::DowngradeResponse*) {
@@ -185,7 +209,7 @@ Task<> refuse_downgrade(Call& call, const pb::DowngradeRequest& request, pb::Dow
 
 void add_maintenance_service(Router* router) {
   router->add(kProtocol, "/etcdserverpb.Maintenance/Status", report_status);
-  router->add(kProtocol, "/etcdserverpb.Maintenance/Alarm", report_alarms);
+  router->add(kProtocol, "/etcdserverpb.Maintenance/Alarm", handle_alarm);
   router->add(kProtocol, "/etcdserverpb.Maintenance/Hash", hash_latest);
   router->add(kProtocol, "/etcdserverpb.Maintenance/HashKV", hash_at_revision);
   router->add(kProtocol, "/etcdserverpb.Maintenance/Snapshot", send_snapshot);

@@ -19,6 +19,7 @@ constexpr ErrorText kErrorTexts[] = {
     {"txn_too_large", Code::kInvalidArgument, "request is too large"},
     // The text of etcd's own quota would make clients look for a full disk.
     {"quota_exceeded", Code::kResourceExhausted, "namespace quota exceeded"},
+    {"corrupt_alarm", Code::kDataLoss, "corrupt cluster"},
     {"not_a_member", Code::kNotFound, "member not found"},
     {"address_taken", Code::kFailedPrecondition, "Peer URLs already exists"},
     {"quorum_loss", Code::kUnavailable, "unhealthy cluster"},

@@ -5,11 +5,6 @@
 namespace kvstore::grpc::etcd {
 namespace {
 
-bool has_filters(const pb::RangeRequest& request) {
-  return request.min_mod_revision() != 0 || request.max_mod_revision() != 0 ||
-         request.min_create_revision() != 0 || request.max_create_revision() != 0;
-}
-
 bool passes_filters(const pb::RangeRequest& request, int64_t created, int64_t modified) {
   const auto within = [](int64_t revision, int64_t min, int64_t max) {
     return revision >= min && (max == 0 || revision <= max);
@@ -47,6 +42,11 @@ uint64_t count_for_page(Call& call, const Reader& reader, const pb::RangeRequest
 }
 
 }  // namespace
+
+bool has_filters(const pb::RangeRequest& request) {
+  return request.min_mod_revision() != 0 || request.max_mod_revision() != 0 ||
+         request.min_create_revision() != 0 || request.max_create_revision() != 0;
+}
 
 kvs_op to_op(const pb::RangeRequest& request) {
   kvs_op op{};

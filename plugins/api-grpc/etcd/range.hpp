@@ -7,6 +7,7 @@
 
 namespace kvstore::grpc::etcd {
 
+bool has_filters(const pb::RangeRequest& request);
 // Returns the GET that selects the items for a request.  Its limit is 0 if the request needs all
 // keys of the range.  Otherwise it includes one extra item, which shows that there are more.
 kvs_op to_op(const pb::RangeRequest& request);

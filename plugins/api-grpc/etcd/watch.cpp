@@ -34,6 +34,7 @@ class WatchSession {
     uint64_t start_revision = 0;
     bool omits_puts = false, omits_deletes = false;
     bool allows_fragments = false;
+    bool omits_first_prev = false;  // of the events at start_revision
     bool wants_notifications = false;
     bool is_idle = true;  // no event was sent in the current notification interval
     bool is_notification_due = false;
@@ -50,6 +51,7 @@ class WatchSession {
   Task<bool> step();
   Task<std::optional<ChangeBatch>> poll();
   Task<> refresh_revision();
+  Task<bool> is_compacted(uint64_t revision);
   Task<> handle(const pb::WatchRequest& request);
   Task<> create(const pb::WatchCreateRequest& request);
   std::string reason_of(EngineError error) const;
@@ -140,15 +142,20 @@ Task<> WatchSession::refresh_revision() {
   }
 }
 
+Task<bool> WatchSession::is_compacted(uint64_t revision) {
+  try {
+    co_await api::read_revision(call_, engine_call(call_), read_options(KVS_READ_STALE, revision));
+  } catch (const EngineError& error) {
+    co_return error.status == KVS_E_COMPACTED;  // the watch itself reports other problems
+  }
+  co_return false;
+}
+
 // Returns an access error as etcd prints it.  Clients compare this text.
 std::string WatchSession::reason_of(EngineError error) const {
   call_.add_code(&error);
   const Status status = translate(error);
-  const char* code = status.code == Code::kPermissionDenied  ? "PermissionDenied"
-                     : status.code == Code::kUnauthenticated ? "Unauthenticated"
-                     : status.code == Code::kInvalidArgument ? "InvalidArgument"
-                                                             : "FailedPrecondition";
-  return std::string("rpc error: code = ") + code + " desc = " + status.message;
+  return std::string("rpc error: code = ") + go_name(status.code) + " desc = " + status.message;
 }
 
 // Like etcd, ignores unknown requests and ids.
@@ -196,6 +203,11 @@ Task<> WatchSession::create(const pb::WatchCreateRequest& request) {
   watch.wants_notifications = request.progress_notify();
   try {
     co_await authorize_watch(call_, *range);
+    if (request.prev_kv() && call_.context().options.etcd_rules &&
+        watch.start_revision <= revision_) {
+      const bool lacks_previous = co_await is_compacted(watch.start_revision - 1);
+      watch.omits_first_prev = lacks_previous;
+    }
     const uint32_t flags = request.prev_kv() ? uint32_t{KVS_WATCH_PREV} : 0u;
     subscriptions_.open(id, *range, watch.start_revision, flags);
   } catch (const EngineError& error) {
@@ -291,7 +303,8 @@ void WatchSession::add_event(const ChangeBatch& batch, const Watch& watch, const
   mvccpb::Event* const event = response_->add_events();
   if (change.is_delete) event->set_type(mvccpb::Event::DELETE);
   event->unsafe_arena_set_allocated_kv(borrow(change.now));
-  if (change.prev) event->unsafe_arena_set_allocated_prev_kv(borrow(change.prev));
+  const bool omits_prev = watch.omits_first_prev && change.revision == watch.start_revision;
+  if (change.prev && !omits_prev) event->unsafe_arena_set_allocated_prev_kv(borrow(change.prev));
 }
 
 // The response only reads the result.

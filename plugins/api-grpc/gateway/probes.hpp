@@ -1,6 +1,7 @@
 // etcd's HTTP endpoints for monitoring: /version, /health, /livez, /readyz and /metrics.
 #pragma once
 
+#include <functional>
 #include <string_view>
 
 #include "net/response_text.hpp"
@@ -9,7 +10,7 @@
 namespace kvstore::grpc::gateway {
 
 using Reply = net::HttpResponse;
-using Probe = Task<> (*)(Call& call, std::string_view query, Reply* reply);
+using Probe = std::function<Task<>(Call& call, std::string_view query, Reply* reply)>;
 
 // Returns null for an unknown path.
 Probe find_probe(std::string_view path);

@@ -62,8 +62,12 @@ void GatewaySession::on_progress() {
 }
 
 void GatewaySession::check_web_page() const {
-  if (const auto refusal = plugin_.web_access.check(*head(), context().is_encrypted))
-    throw *refusal;
+  const Options& options = plugin_.options;
+  // As in etcd.  A page can then read the probes, but its other requests have an Origin.
+  const bool allows_any_host =
+      options.etcd_refusals && (context().is_encrypted || options.allowed_hosts.empty());
+  const auto refusal = plugin_.web_access.check(*head(), context().is_encrypted);
+  if (refusal && (refusal->code != "unknown_host" || !allows_any_host)) throw *refusal;
   // This port serves no pages, so a page that has its origin got it through DNS rebinding.
   const auto origin = head()->find("Origin");
   if (origin && !plugin_.web_access.is_allowed_origin(*origin)) {
@@ -106,8 +110,10 @@ void GatewaySession::dispatch() {
   const net::Method verb = head()->method();
   Scheduler* const scheduler = plugin_.scheduler(context().loop_index);
   if (method == nullptr && probe == nullptr) {
-    respond_error(
-        404, {Code::kNotFound, "Not Found: this port serves /v3; /api/v1 is on the HTTP port"});
+    const std::string served = plugin_.options.monitoring_only
+                                   ? "only /metrics, /health, /livez, /readyz and /version"
+                                   : "/v3; /api/v1 is on the HTTP port";
+    respond_error(404, {Code::kNotFound, "Not Found: this port serves " + served});
   } else if (method != nullptr && verb == net::Method::kPost) {
     exchange_.emplace(scheduler, this, fields_).start(*method, metadata(), body_);
   } else if (probe != nullptr && (verb == net::Method::kGet || verb == net::Method::kHead)) {

@@ -65,7 +65,9 @@ void RequestHeaders::add(std::string_view name, std::string_view value, const Ro
     if (!timeout_ns) return fail(Code::kInternal, "malformed grpc-timeout: ");
     metadata.deadline_ns = now_ns + *timeout_ns;
   } else if (name == "grpc-encoding") {
-    if (value != "identity") fail(Code::kUnimplemented, "unsupported grpc-encoding: ");
+    uses_gzip = value == "gzip";
+    if (!uses_gzip && value != "identity")
+      fail(Code::kUnimplemented, "unsupported grpc-encoding: ");
   } else if (name == "hasleader") {
     metadata.requires_leader = value == "true";
   } else if (name == "token" || name == "authorization") {

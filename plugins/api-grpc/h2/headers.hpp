@@ -31,7 +31,7 @@ struct RequestHeaders {
 
   const Method* method = nullptr;
   Metadata metadata;
-  bool is_post = false, is_grpc = false;
+  bool is_post = false, is_grpc = false, uses_gzip = false;
   Status error;  // about an invalid field
 };
 

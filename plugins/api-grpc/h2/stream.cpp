@@ -5,7 +5,9 @@
 
 #include <kvstore/sdk/text/base64.hpp>
 
+#include "h2/gzip.hpp"
 #include "h2/message.hpp"
+#include "rpc/etcd_metrics.hpp"
 #include "rpc/request_metrics.hpp"
 
 namespace kvstore::grpc::h2 {
@@ -213,6 +215,13 @@ void Http2Stream::fail_input(Status status) {
   notify_input();
 }
 
+std::string Http2Stream::decompress(std::string_view bytes) const {
+  if (!headers_.uses_gzip || input_.view().front() != 1) {
+    throw Status(Code::kInternal, "grpc: compressed flag set with identity or empty encoding");
+  }
+  return gunzip(bytes, options().message_bytes_max());
+}
+
 Input Http2Stream::receive(Message* request) {
   if (input_error_) throw *input_error_;
   if (!has_message()) {
@@ -226,15 +235,20 @@ Input Http2Stream::receive(Message* request) {
                                                std::to_string(length) + " vs. " +
                                                std::to_string(options().message_bytes_max()) + ")");
   }
+  std::string_view bytes = input_.view().substr(kPrefixBytes, length);
+  std::string plain;
   if (input_.view().front() != 0) {
-    throw Status(Code::kInternal, "grpc: compressed flag set with identity or empty encoding");
+    plain = decompress(bytes);
+    bytes = plain;
   }
-  const std::string_view bytes = input_.view().substr(kPrefixBytes, length);
+  if (const EtcdMetrics* metrics = shared_.context->etcd_metrics)
+    metrics->on_received(bytes.size());
   const uint64_t decoded_bytes = estimate_decoded_bytes(bytes, *request->GetDescriptor());
   if (decoded_bytes > kSmallBufferBytes && !shared_.account->has_room(decoded_bytes)) {
     throw busy(kNoMemoryText);
   }
-  if (!request->ParseFromArray(bytes.data(), static_cast<int>(length))) throw malformed_message();
+  if (!request->ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
+    throw malformed_message();
   call_->set_request_bytes(decoded_bytes);
   if (!headers_.method->streams_requests) {
     close_input();
@@ -283,6 +297,7 @@ void Http2Stream::begin_output(size_t bytes) {
     // Not "too many requests", because a write may already have taken effect.
     throw Status(Code::kUnavailable, kNoMemoryText);
   }
+  if (const EtcdMetrics* metrics = shared_.context->etcd_metrics) metrics->on_sent(bytes);
   if (output_.size() == 0) {
     send_timeout_ = net::TransferTimeout(options().send_timeout_ms, options().min_bytes_per_second);
   }
@@ -340,7 +355,7 @@ void Http2Stream::submit_status(std::string_view http_status) {
   if (!has_response_) {
     fields[count++] = header_field(":status", http_status);
     fields[count++] = header_field("content-type", "application/grpc");
-    fields[count++] = header_field("grpc-accept-encoding", "identity");
+    fields[count++] = header_field("grpc-accept-encoding", "identity,gzip");
   }
   fields[count++] = header_field("grpc-status", code);
   if (!message.empty()) fields[count++] = header_field("grpc-message", message);

@@ -88,6 +88,7 @@ class Http2Stream final : public Stream {
   void reject(const Rejection& rejection);
 
   bool has_message() const;
+  std::string decompress(std::string_view bytes) const;
   void notify_input();
   void open_window();
   void close_input();

@@ -6,6 +6,7 @@
 #include <kvstore/sdk/text/auth_scheme.hpp>
 
 #include "rpc/engine.hpp"
+#include "rpc/etcd_metrics.hpp"
 #include "rpc/request_metrics.hpp"
 
 namespace kvstore::grpc {
@@ -27,6 +28,8 @@ Status deadline_exceeded() {
 Task<> Call::serve() {
   const Method& method = *method_;
   const uint64_t started_ns = now_ns();
+  EtcdMetrics* const etcd_metrics = context().etcd_metrics;
+  if (etcd_metrics != nullptr) etcd_metrics->on_started(method);
   Status status;
   try {
     check_running();
@@ -47,6 +50,7 @@ Task<> Call::serve() {
   if (has_timed_out && is_past_deadline()) status = deadline_exceeded();
   context().metrics->count(&method, status.code);
   context().metrics->observe(method, now_ns() - started_ns);
+  if (etcd_metrics != nullptr) etcd_metrics->on_handled(method, status.code, now_ns() - started_ns);
   release_memory();
   if (!is_cancelled()) stream_->finish(status);
 }

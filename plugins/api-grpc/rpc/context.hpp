@@ -20,6 +20,7 @@ namespace kvstore::grpc {
 using api::Scheduler;
 using net::MemoryCharge;
 
+class EtcdMetrics;
 class RequestMetrics;
 class Router;
 
@@ -69,6 +70,7 @@ class Context : public api::Context {
   const Options& options;
   const Router* const router;
   RequestMetrics* const metrics;
+  EtcdMetrics* etcd_metrics = nullptr;  // null: off
   api::KeyspaceCache<KeyspaceState> states{keyspaces};
   std::deque<NodeInfo> nodes;  // each belongs to one event loop
 };

@@ -75,38 +75,50 @@ Task<> read(Call& call, kvs_read_options options, api::OnReader fn, ReadCost cos
   return api::read(call, engine_call(call), options, std::move(fn), cost);
 }
 
-void scan_all(const Call& call, const Reader& reader, kvs_range range, uint32_t flags,
-              uint64_t limit, const std::function<void(const kvs_item&)>& on_item) {
+std::string scan_step(const Call& call, const Reader& reader, const kvs_range& range,
+                      uint32_t flags, uint64_t limit,
+                      const std::function<void(const kvs_item&)>& on_item) {
   const bool wants_values = (flags & KVS_OP_KEYS_ONLY) == 0;
   const bool is_key = range.kind == KVS_RANGE_KEY;
-  uint64_t items = 0;
-  std::optional<kvs_item> large;  // ends a step, because a sink cannot use the reader
+  std::optional<kvs_item> large;  // ends the step, because a sink cannot use the reader
   std::string large_key, cursor;
   const auto take = [&](const kvs_item& item) {
-    ++items;
     if (!wants_values || item.value.len == item.value_bytes) return on_item(item), true;
     large = item;
     large_key = sdk::view(item.key);
     return false;
   };
+  if (is_key && wants_values) {
+    reader.get(sdk::view(range.key), take);
+  } else {
+    cursor = reader.scan(range, flags, limit, kScanStepBytes, take);
+  }
+  if (large) {
+    MemoryCharge charge(&call.context());
+    charge.set(large->value_bytes);
+    if (charge.is_over_limit()) {
+      throw EngineError(KVS_E_BUSY, "not enough memory for the value (max_memory_bytes)");
+    }
+    const std::string whole = reader.value(large_key);
+    large->key = sdk::slice(large_key);
+    large->value = sdk::slice(whole);
+    on_item(*large);
+  }
+  if (is_key) cursor.clear();
+  return cursor;
+}
+
+void scan_all(const Call& call, const Reader& reader, kvs_range range, uint32_t flags,
+              uint64_t limit, const std::function<void(const kvs_item&)>& on_item) {
+  uint64_t items = 0;
+  const auto take = [&](const kvs_item& item) {
+    ++items;
+    on_item(item);
+  };
   for (sdk::KeyRange rest;; range = rest.to_abi()) {
-    if (is_key && wants_values) {
-      reader.get(sdk::view(range.key), take);
-    } else {
-      cursor = reader.scan(range, flags, limit == 0 ? 0 : limit - items, kScanStepBytes, take);
-    }
-    if (std::optional<kvs_item> item = std::exchange(large, std::nullopt)) {
-      MemoryCharge charge(&call.context());
-      charge.set(item->value_bytes);
-      if (charge.is_over_limit()) {
-        throw EngineError(KVS_E_BUSY, "not enough memory for the value (max_memory_bytes)");
-      }
-      const std::string whole = reader.value(large_key);
-      item->key = sdk::slice(large_key);
-      item->value = sdk::slice(whole);
-      on_item(*item);
-    }
-    if (is_key || cursor.empty() || (limit != 0 && items == limit)) return;
+    const std::string cursor =
+        scan_step(call, reader, range, flags, limit == 0 ? 0 : limit - items, take);
+    if (cursor.empty() || (limit != 0 && items == limit)) return;
     call.check_active();
     rest = sdk::KeyRange::of(range);
     rest.reverse = (flags & KVS_OP_REVERSE) != 0;
@@ -161,8 +173,8 @@ Task<std::string> read_value(Call& call, std::string_view key, uint64_t revision
 }
 
 Task<> collect_metrics(Call& call, std::string* text) {
-  return run_blocking(call, [engine = call.context().engine, caller = engine_call(call), text] {
-    *text = engine.metrics(&caller);
+  return run_blocking(call, [&context = call.context(), caller = engine_call(call), text] {
+    *text = context.engine.metrics(context.options.monitoring_only ? nullptr : &caller);
   });
 }
 

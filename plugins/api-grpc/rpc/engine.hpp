@@ -28,6 +28,10 @@ Task<> read(Call& call, kvs_read_options options, api::OnReader fn,
 // throws if the call is no longer active.
 void scan_all(const Call& call, const Reader& reader, kvs_range range, uint32_t flags,
               uint64_t limit, const std::function<void(const kvs_item&)>& on_item);
+// The same for approximately the first MiB.  Returns the cursor of the rest, or "" at the end.
+std::string scan_step(const Call& call, const Reader& reader, const kvs_range& range,
+                      uint32_t flags, uint64_t limit,
+                      const std::function<void(const kvs_item&)>& on_item);
 
 // Waits until this node has applied the transactions that it has completed.  A follower gets their
 // results from the leader before that.  Gives up after a second, or if too many reads are waiting.

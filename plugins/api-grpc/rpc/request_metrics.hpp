@@ -23,7 +23,6 @@ class RequestMetrics {
   void observe(const Method& method, uint64_t elapsed_ns);
 
  private:
-  static constexpr size_t kCodeCount = static_cast<size_t>(Code::kUnauthenticated) + 1;
   struct MethodSeries {
     std::string labels;
     std::array<net::Series, kCodeCount> requests{};

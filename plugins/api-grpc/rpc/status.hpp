@@ -29,6 +29,17 @@ enum class Code : uint8_t {
   kDataLoss,
   kUnauthenticated,
 };
+inline constexpr size_t kCodeCount = static_cast<size_t>(Code::kUnauthenticated) + 1;
+
+// Returns the name that Go's gRPC library, and thus etcd, prints for a code.
+inline const char* go_name(Code code) {
+  static constexpr const char* kNames[kCodeCount] = {
+      "OK",       "Canceled",       "Unknown",          "InvalidArgument",   "DeadlineExceeded",
+      "NotFound", "AlreadyExists",  "PermissionDenied", "ResourceExhausted", "FailedPrecondition",
+      "Aborted",  "OutOfRange",     "Unimplemented",    "Internal",          "Unavailable",
+      "DataLoss", "Unauthenticated"};
+  return kNames[static_cast<size_t>(code)];
+}
 
 // The outcome of a call, as sent to the client.
 struct Status {

@@ -168,6 +168,7 @@ NATIVE_PUT = {"op": "PUT", "range": {"key": b"k/w"}, "value": b"v"}
 GRPC = service(
     "etcdserverpb.KV",
     Range=Row(READ, fields(**prefix(b"k/"))),
+    RangeStream=Row(READ, fields(**prefix(b"k/"))),
     Put=Row(WRITE, fields(key=b"k/w")),
     DeleteRange=Row(WRITE, lambda s: prefix(s.key())),
     Txn=Row(WRITE, fields(success=[{"request_put": {"key": b"k/w"}}])),
@@ -200,7 +201,7 @@ GRPC = service(
     HashKV=Row(READ_ALL),
     Snapshot=Row(BACKUP),
     MoveLeader=Row(MAINTAIN, lambda s: {"targetID": s.root.maintenance.Status().leader}),
-    # These three never change anything.
+    # These three requests change nothing.
     Alarm=Row(USER),
     Defragment=Row(USER),
     Downgrade=Row(USER, result="UNIMPLEMENTED"),
@@ -282,3 +283,6 @@ GRPC = service(
     "grpc.reflection.v1.ServerReflection",
     ServerReflectionInfo=Row(ANYONE, fields(list_services="*")),
 )
+
+ALARM_CHANGES = [Row(MAINTAIN, fields(action="ACTIVATE", alarm="NOSPACE"), "alarm.raise"),
+                 Row(MAINTAIN, fields(action="DEACTIVATE", alarm="NOSPACE"), "alarm.clear")]

@@ -161,7 +161,8 @@ def check_nothing_disclosed(name, response):
 
 @contextlib.contextmanager
 def scene():
-    with guarded(settings={"raft.election_timeout_ms": 3000}) as node:
+    # The table has the rules for leases that are not shared.
+    with guarded(settings={"raft.election_timeout_ms": 3000}, options={"etcd_rules": False}) as node:
         yield Scene(node)
 
 
@@ -254,7 +255,7 @@ def test_the_table_is_complete():
         assert is_open or {"401", "403"} <= operation["responses"].keys(), name
 
     equal(methods().keys() ^ table.GRPC.keys(), set())
-    equal(set(GATEWAY_ROUTES.values()),
+    equal({*GATEWAY_ROUTES.values(), "etcdserverpb.KV/RangeStream"},  # it has no route in etcd
           {name for name in table.GRPC if name.startswith(("etcdserverpb.", "v3"))})
     equal(set(re.findall(r'path == "(/\w+)"', (GATEWAY / "probes.cpp").read_text())),
           table.GATEWAY_PROBES.keys())
@@ -262,7 +263,8 @@ def test_the_table_is_complete():
     tables = re.findall(r"^\| verb \|.*\n((?:\|.*\n)+)", (ROOT / "core/abi/VERBS.md").read_text(), re.M)
     verbs = {verb for rows in tables for row in rows.splitlines()
              for verb in re.findall(r"`([\w.-]+)`", row.split("|")[1])}
-    equal(verbs ^ {row.verb for row in (table.HTTP | table.GRPC).values() if row.verb}, set())
+    rows = [*(table.HTTP | table.GRPC).values(), *table.ALARM_CHANGES]
+    equal(verbs ^ {row.verb for row in rows if row.verb}, set())
 
 
 def test_http():
@@ -295,6 +297,8 @@ def test_grpc():
     with scene() as s:
         for name, row in table.GRPC.items():
             s.check(name, row, grpc_sender(name))
+        for row in table.ALARM_CHANGES:
+            s.check(row.verb, row, grpc_sender("etcdserverpb.Maintenance/Alarm"))
 
 
 def test_gateway():

@@ -155,7 +155,7 @@ TEST_CASE("invalid keys, types and values report the location and a remedy") {
         "a.json: /apis/1: the key \"listen\" is missing; add it");
   CHECK(fault(R"({"node_id": "no spaces"})") ==
         "a.json: /node_id: is \"no spaces\", which does not match the pattern "
-        "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$");
+        "^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$");
   CHECK(fault(R"({"node_id": "n", "log_level": "loud"})")
             .find("a.json: /log_level: \"loud\" is not a log level; use trace") == 0);
 }

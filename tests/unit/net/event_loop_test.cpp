@@ -173,7 +173,7 @@ TEST_CASE("a listener accepts, and says why it cannot listen") {
   EventLoop loop(host(), "test");
   const auto listen = [&](uint16_t port) {
     return std::make_shared<Listener>(
-        &loop, host(), "127.0.0.1", port,
+        &loop, host(), ListenAddress{{"127.0.0.1", port}},
         [&](const Socket&, const Poco::Net::SocketAddress& client) {
           CHECK(client.host().toString() == "127.0.0.1");
           accepted.add();

@@ -19,8 +19,17 @@ struct HostPort {
     const bool is_ipv6 = host.find(':') != host.npos;
     return (is_ipv6 ? "[" + host + "]" : host) + ":" + std::to_string(port);
   }
+  // Returns true if only this machine can reach the address.  Does not resolve names.
+  bool is_loopback() const {
+    const bool is_ipv4 = host.find_first_not_of("0123456789.") == host.npos;
+    return is_ipv4 ? host.starts_with("127.") : host == "localhost" || host == "::1";
+  }
+  bool is_wildcard() const { return host == "0.0.0.0" || host == "::"; }
   friend bool operator==(const HostPort&, const HostPort&) = default;
 };
+
+// An API may listen on a Unix domain socket.  Its address is this prefix, followed by the path.
+inline constexpr std::string_view kUnixPrefix = "unix://";
 
 // Returns true for "a:1 b:2" and "a:1;b:2".
 inline bool is_list_without_commas(std::string_view text) {

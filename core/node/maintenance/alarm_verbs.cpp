@@ -1,0 +1,35 @@
+#include "node/maintenance/alarm_verbs.hpp"
+
+#include <utility>
+
+#include "kv/records/alarms.hpp"
+#include "node/json_fields.hpp"
+
+namespace kvstore::node {
+namespace {
+
+Result<kv::Alarm> parse_alarm(const Control& control) {
+  JsonFields args(control.json);
+  const std::string name = args.string("alarm");
+  const uint64_t member = args.number("member", 0);
+  if (!args.error().empty()) return invalid_argument(args.error());
+  for (const auto kind : {kv::Alarm::Kind::kNoSpace, kv::Alarm::Kind::kCorrupt}) {
+    if (name == kv::alarm_name(kind)) return kv::Alarm{kind, member};
+  }
+  return invalid_argument("'alarm' must be NOSPACE or CORRUPT");
+}
+
+}  // namespace
+
+void AlarmVerbs::set(ControlPtr control, bool is_active) {
+  const Result<kv::Alarm> alarm = parse_alarm(*control);
+  if (!alarm) return control->fail(alarm.status());
+  auto done = [this](ControlPtr call, const ProposalOutcome& outcome) {
+    if (outcome.code == Code::kNotLeader) return forwarder_.redirect(std::move(call));
+    if (outcome.code != Code::kOk) return call->fail(outcome.status());
+    call->finish(Code::kOk, {}, nlohmann::json{{"changed", outcome.result.succeeded}}.dump());
+  };
+  proposer_.propose_for(std::move(control), kv::AlarmChange{*alarm, is_active}, done);
+}
+
+}  // namespace kvstore::node

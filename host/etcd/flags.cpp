@@ -1,0 +1,214 @@
+#include "host/etcd/flags.hpp"
+
+#include <algorithm>
+
+#include <kvstore/sdk/text/ascii.hpp>
+#include <kvstore/sdk/text/utf8.hpp>
+
+#include <boost/algorithm/string/case_conv.hpp>
+#include <fmt/format.h>
+#include <yaml-cpp/yaml.h>
+
+#include "host/config.hpp"
+#include "host/config_checks.hpp"
+#include "host/etcd/flag_table.hpp"
+#include "host/lost_settings.hpp"
+#include "host/spelling.hpp"
+
+namespace kvstore::host::etcd {
+namespace {
+
+using boost::algorithm::to_lower_copy;
+
+std::string advice_for(const std::string& unknown) {
+  std::vector<std::string> names;
+  for (const FlagSpec& flag : flag_table()) names.emplace_back(flag.name);
+  const std::string meant = nearest(unknown, names);
+  return meant.empty() ? "see kvstore-etcd --help" : "did you mean --" + meant + "?";
+}
+
+Status store(const FlagSpec& flag, const std::string& source, std::string text, Flags* out) {
+  if (!sdk::is_utf8(text)) return bad(source, "is not valid UTF-8");
+  if (flag.is_boolean) {
+    const auto is = [&](std::string_view word) { return sdk::equal_ignoring_case(text, word); };
+    const bool is_on = is("true") || is("t") || is("1");
+    if (!is_on && !is("false") && !is("f") && !is("0"))
+      return bad(source, fmt::format("must be true or false, got {:?}", text));
+    text = is_on ? "true" : "false";
+  }
+  const FlagValue& used = out->values.try_emplace(flag.name, FlagValue{source, text}).first->second;
+  if (used.text != text) return bad(source, "contradicts " + used.source + "; remove one of them");
+  return {};
+}
+
+// Accepts -flag and --flag, with =VALUE or, unless it is boolean, with the next argument.
+Status read_arguments(const std::vector<std::string>& arguments, Flags* out) {
+  for (size_t i = 1; i < arguments.size(); ++i) {
+    const std::string& argument = arguments[i];
+    if (argument == "gateway" || argument == "grpc-proxy")
+      return invalid("kvstore has no " + argument + "; run etcd's in front of it");
+    if (!argument.starts_with('-'))
+      return invalid(
+          fmt::format("{:?} is not a flag; a boolean takes its value as --FLAG=false", argument));
+    const size_t begin = argument.starts_with("--") ? 2 : 1, equals = argument.find('=');
+    const std::string name = argument.substr(begin, equals - begin), source = "--" + name;
+    const FlagSpec* flag = find_flag(name);
+    if (flag == nullptr)
+      return invalid(fmt::format("unknown flag {:?}; {}", source, advice_for(name)));
+    std::string text = "true";
+    if (equals != std::string::npos) {
+      text = argument.substr(equals + 1);
+    } else if (!flag->is_boolean) {
+      if (++i == arguments.size()) return bad(source, "needs a value");
+      text = arguments[i];
+    }
+    if (flag->treatment == Treatment::kForwarded) {
+      out->forwarded.push_back(fmt::format("--{}={}", flag->name, text));
+      continue;
+    }
+    out->values.erase(flag->name);  // the last one counts
+    if (Status status = store(*flag, source, text, out); !status.ok()) return status;
+  }
+  return {};
+}
+
+// Returns a flag that a variable or the file may set, or null.
+const FlagSpec* find_setting(std::string_view name) {
+  const FlagSpec* flag = find_flag(name);
+  const bool is_setting = flag != nullptr && flag->treatment != Treatment::kForwarded &&
+                          flag->name != "version" && flag->name != "help";
+  return is_setting ? flag : nullptr;
+}
+
+Status read_variables(const char* const* variables, Flags* out) {
+  constexpr std::string_view kPrefix = "ETCD_";
+  for (; *variables != nullptr; ++variables) {
+    const std::string_view variable = *variables;
+    if (!variable.starts_with(kPrefix)) continue;
+    const std::string source(variable.substr(0, variable.find('=')));
+    std::string text(variable.substr(std::min(variable.size(), source.size() + 1)));
+    if (text.ends_with('\r')) text.pop_back();
+    std::string name = source.substr(kPrefix.size());
+    if (text.empty() || describes_service(name, text)) continue;
+    std::ranges::replace(name, '_', '-');
+    const FlagSpec* flag = find_setting(to_lower_copy(name));
+    if (flag == nullptr) {
+      out->warnings.push_back("the environment variable " + source +
+                              " is unknown and has no effect");
+    } else if (Status status = store(*flag, source, text, out); !status.ok()) {
+      return status;
+    }
+  }
+  return {};
+}
+
+// Returns a value of the file as it would be written on the command line.
+std::string text_of(const FlagSpec& flag, const YAML::Node& value) {
+  if (value.IsSequence())
+    return fmt::to_string(fmt::join(value.as<std::vector<std::string>>(), ","));
+  bool is_on = false;
+  if (flag.is_boolean && YAML::convert<bool>::decode(value, is_on)) return is_on ? "true" : "false";
+  auto text = value.as<std::string>();
+  const auto nanoseconds = sdk::parse_number<uint64_t>(text);
+  if (flag.name == "watch-progress-notify-interval" && nanoseconds)
+    return fmt::format("{}ms", *nanoseconds / 1'000'000);
+  return text;
+}
+
+// `role` is "client" or "peer" within the sections for TLS, and otherwise empty.
+Status read_entry(const std::string& source, const std::string& role, std::string name,
+                  const YAML::Node& value, Flags* out) {
+  if (value.IsNull()) return {};
+  if (name == "<<") return bad(source, "merge keys are not supported; write the keys out");
+  if (name == "discovery-config" && value.size() != 0)
+    return bad(source, "is not supported: list the members in initial-cluster");
+  if (!role.empty() && name.starts_with("allowed-")) {
+    name = role + "-cert-" + name;
+  } else if (role == "peer") {
+    name = "peer-" + name;
+  }
+  const FlagSpec* flag = find_setting(name);
+  if (flag == nullptr && !role.empty())
+    return bad(source, "is unknown, and may be meant to restrict access; correct or remove it");
+  if (flag == nullptr) {
+    out->warnings.push_back(source + " is unknown and has no effect");
+    return {};
+  }
+  const std::string text = text_of(*flag, value);
+  if (text.empty()) return {};
+  if (out->values.contains(flag->name)) return bad(source, "is set twice; remove one of them");
+  return store(*flag, source, text, out);
+}
+
+Status read_document(const std::string& path, const YAML::Node& document, Flags* out) {
+  if (!document.IsMap() && !document.IsNull())
+    return bad(path, "must have lines such as 'name: node1'");
+  for (const auto& entry : document) {
+    const auto key = to_lower_copy(entry.first.as<std::string>());  // etcd ignores the case
+    const std::string source = fmt::format("{}: {}", path, key);
+    if (key != "client-transport-security" && key != "peer-transport-security") {
+      if (Status s = read_entry(source, "", key, entry.second, out); !s.ok()) return s;
+      continue;
+    }
+    if (!entry.second.IsMap() && !entry.second.IsNull())
+      return bad(source, "must be a section with keys such as cert-file");
+    for (const auto& inner : entry.second) {
+      const auto name = to_lower_copy(inner.first.as<std::string>());
+      Status s = read_entry(fmt::format("{}.{}", source, name), key.substr(0, key.find('-')), name,
+                            inner.second, out);
+      if (!s.ok()) return s;
+    }
+  }
+  return {};
+}
+
+// As in etcd, the file replaces all flags and variables.
+Status read_config_file(Flags* out) {
+  const FlagValue file = out->values.extract("config-file").mapped();
+  for (const auto& [name, value] : std::exchange(out->values, {}))
+    out->warnings.push_back(value.source + " has no effect beside " + file.source);
+  const Result<std::string> text = read_config_text(file.text);
+  if (!text) return bad(file.source, text.status().message());
+  try {
+    return read_document(file.text, YAML::Load(*text), out);
+  } catch (const YAML::BadConversion& error) {
+    return bad(file.text,
+               fmt::format("line {}: expected a single value or a list", error.mark.line + 1));
+  } catch (const YAML::Exception& error) {
+    return bad(file.text, fmt::format("line {}: invalid YAML: {}", error.mark.line + 1, error.msg));
+  }
+}
+
+Status check_treatments(Flags* out) {
+  std::string refusals;
+  for (const auto& [name, value] : out->values) {
+    const FlagSpec& flag = *find_flag(name);
+    if (flag.treatment == Treatment::kUsed || value.text == flag.neutral) continue;
+    if (flag.treatment == Treatment::kIgnored) {
+      out->warnings.push_back(fmt::format("{} has no effect: {}", value.source, flag.note));
+    } else {
+      refusals += fmt::format("{}{} is not supported: {}", refusals.empty() ? "" : ". ",
+                              value.source, flag.note);
+    }
+  }
+  return refusals.empty() ? Status() : invalid(refusals);
+}
+
+}  // namespace
+
+Result<Flags> read_flags(const std::vector<std::string>& arguments, const char* const* variables) {
+  Flags flags;
+  Status status = read_arguments(arguments, &flags);
+  for (const char* action : {"help", "version"}) {
+    const auto given = flags.values.find(action);
+    if (given != flags.values.end() && given->second.text == "true") return flags;
+  }
+  if (status.ok()) status = read_variables(variables, &flags);
+  std::erase_if(flags.values, [](const auto& entry) { return entry.second.text.empty(); });
+  if (status.ok() && flags.values.contains("config-file")) status = read_config_file(&flags);
+  if (status.ok()) status = check_treatments(&flags);
+  if (!status.ok()) return status;
+  return flags;
+}
+
+}  // namespace kvstore::host::etcd

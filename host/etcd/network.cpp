@@ -1,0 +1,298 @@
+#include "host/etcd/network.hpp"
+
+#include <algorithm>
+#include <map>
+
+#include <fmt/format.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+namespace kvstore::host::etcd {
+namespace {
+
+struct Url {
+  bool has_tls = false;
+  sdk::HostPort tcp{"localhost", 0};
+  std::string path{};  // of a Unix domain socket
+
+  std::string address() const {
+    return path.empty() ? tcp.text() : std::string(sdk::kUnixPrefix) + path;
+  }
+};
+
+Url parse_url(std::string_view flag, const std::string& text, Translation* t) {
+  const size_t end = text.find("://");
+  const std::string scheme = text.substr(0, end);
+  const std::string rest = end == std::string::npos ? "" : text.substr(end + 3);
+  const bool has_tls = scheme.ends_with('s');
+  std::string reason = "the scheme must be http, https, unix or unixs";
+  if ((scheme == "unix" || scheme == "unixs") && !rest.empty())
+    return {.has_tls = has_tls, .path = rest};
+  if (scheme == "http" || scheme == "https") {
+    const auto tcp = sdk::parse_host_port(rest.starts_with(':') ? "0.0.0.0" + rest : rest, &reason);
+    if (tcp) return {has_tls, *tcp};
+    if (rest.find('/') != std::string::npos)
+      reason = "it must end with the port; separate URLs with commas";
+  }
+  t->fail(flag, fmt::format("{:?} is not a URL such as http://10.0.0.1:2379: {}", text, reason));
+  return {};
+}
+
+bool has_ipv6() {
+  const int probe = ::socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  if (probe >= 0) ::close(probe);
+  return probe >= 0;
+}
+
+// Returns the URLs of a flag, or else the one in `otherwise`.
+std::vector<Url> urls_of(std::string_view flag, Translation* t, const std::string& otherwise = "") {
+  std::vector<Url> urls;
+  for (const std::string& text : t->list(flag)) urls.push_back(parse_url(flag, text, t));
+  if (urls.empty() && !otherwise.empty()) urls.push_back(parse_url(flag, otherwise, t));
+  // In etcd, either wildcard stands for both families.
+  for (Url& url : urls) {
+    if (url.tcp.is_wildcard()) url.tcp.host = has_ipv6() ? "::" : "0.0.0.0";
+  }
+  return urls;
+}
+
+// Puts first the URL that clients on other machines should use.
+void sort_urls(std::vector<Url>* urls) {
+  std::ranges::stable_sort(*urls, {}, [](const Url& url) {
+    return std::tuple(!url.has_tls, !url.path.empty(), url.tcp.is_loopback());
+  });
+}
+
+// ---- TLS
+
+// `role` is "client" or "peer".  Returns true if the names are restricted.
+bool translate_allowed_names(const std::string& role, Translation* t) {
+  const std::string cn = role + "-cert-allowed-cn", host = role + "-cert-allowed-hostname";
+  if (t->has(cn) && t->has(host))
+    t->fail(cn, "cannot be combined with --" + host + "; remove one of them");
+  const std::string& flag = t->has(cn) ? cn : host;
+  if (!t->has(flag)) return false;
+  std::vector<std::string> patterns = t->list(flag);
+  if (patterns.empty()) t->fail(flag, "lists no name");
+  for (std::string& name : patterns) name.insert(0, t->has(cn) ? "CN=" : "SAN=");
+  t->set(flag, "tls." + role + "_names", patterns);
+  return true;
+}
+
+void require_all(std::initializer_list<const char*> flags, const char* why, Translation* t) {
+  for (const char* flag : flags) {
+    if (!t->has(flag)) t->fail(flag, fmt::format("is missing; {}", why));
+  }
+}
+
+void warn_without_tls(std::initializer_list<const char*> flags, Translation* t) {
+  for (const char* flag : flags) {
+    if (t->text(flag, "false") != "false")
+      t->warn(flag, "has no effect: no URL that it applies to has https://");
+  }
+}
+
+void translate_peer_tls(bool has_tls, Translation* t) {
+  if (!has_tls) {
+    return warn_without_tls({"peer-cert-file", "peer-key-file", "peer-trusted-ca-file",
+                             "peer-auto-tls", "peer-client-cert-auth", "peer-cert-allowed-cn",
+                             "peer-cert-allowed-hostname", "peer-crl-file"},
+                            t);
+  }
+  if (t->is_on("peer-auto-tls") && !t->has("peer-cert-file")) {
+    for (const char* flag :
+         {"peer-trusted-ca-file", "peer-client-cert-auth", "peer-cert-allowed-cn",
+          "peer-cert-allowed-hostname", "peer-crl-file"}) {
+      if (t->text(flag, "false") != "false")
+        t->fail(
+            flag,
+            "cannot be honoured with --peer-auto-tls, which verifies nothing; remove one of them");
+    }
+    return t->set("peer-auto-tls", "tls.self_signed_peers", true);
+  }
+  require_all({"peer-cert-file", "peer-key-file", "peer-trusted-ca-file"},
+              "a peer URL with https:// needs it, or --peer-auto-tls alone", t);
+  t->copy("peer-cert-file", "tls.cert_file");
+  t->copy("peer-key-file", "tls.key_file");
+  t->copy("peer-trusted-ca-file", "tls.ca_file");
+  t->set("peer-trusted-ca-file", "tls.unnamed_peers", true);
+  t->copy("peer-crl-file", "tls.crl_file");
+  if (!translate_allowed_names("peer", t) && !t->is_on("peer-skip-client-san-verification"))
+    t->warn("peer-trusted-ca-file",
+            "admits its certificates from any address, unlike in etcd. If the CA also signs for "
+            "other servers, set --peer-cert-allowed-cn; otherwise "
+            "--peer-skip-client-san-verification ends this warning");
+}
+
+void translate_client_tls(bool has_tls, Translation* t) {
+  if (!has_tls) {
+    t->set("listen-client-urls", "tls.clients", "off");
+    return warn_without_tls(
+        {"cert-file", "key-file", "trusted-ca-file", "auto-tls", "client-cert-auth",
+         "client-cert-allowed-cn", "client-cert-allowed-hostname", "client-crl-file"},
+        t);
+  }
+  if (t->is_on("auto-tls") && !t->has("cert-file")) {
+    t->set("auto-tls", "tls.self_signed_api", true);
+  } else {
+    require_all({"cert-file", "key-file"}, "a client URL with https:// needs it, or --auto-tls", t);
+    t->copy("cert-file", "tls.api_cert_file");
+    t->copy("key-file", "tls.api_key_file");
+  }
+  if (translate_allowed_names("client", t) || t->is_on("client-cert-auth"))
+    require_all({"trusted-ca-file"}, "it names the CAs that sign the certificates of clients", t);
+  // In etcd, the CA alone makes a certificate necessary.  Only the other flag makes its CN a user.
+  t->copy("trusted-ca-file", "tls.client_ca_file");
+  t->set("trusted-ca-file", "tls.client_certificate",
+         t->has("trusted-ca-file") ? "required" : "off");
+  t->set("client-cert-auth", "tls.certificate_users", t->is_on("client-cert-auth"));
+  t->copy("client-crl-file", "tls.crl_file");
+  if (t->has("client-crl-file") && t->has("peer-crl-file") &&
+      t->text("client-crl-file") != t->text("peer-crl-file"))
+    t->fail("client-crl-file", "differs from --peer-crl-file; put both lists into one PEM file");
+  if (t->has("cipher-suites"))
+    t->set("cipher-suites", "tls.cipher_suites", t->list("cipher-suites"));
+  const std::string version = t->text("tls-min-version", "TLS1.2");
+  if (version != "TLS1.2" && version != "TLS1.3")
+    return t->fail("tls-min-version", "must be TLS1.2 or TLS1.3");
+  t->set("tls-min-version", "tls.min_version", version.substr(3));
+}
+
+// ---- Members
+
+// Returns the one URL of a member.  A second one on the loopback interface serves no other member.
+Url only_peer_url(std::string_view flag, std::vector<Url> urls, Translation* t) {
+  std::ranges::stable_partition(urls, [](const Url& url) { return !url.tcp.is_loopback(); });
+  if (urls.size() > 1 && !urls[1].tcp.is_loopback())
+    t->fail(flag, "a member can have only one peer URL");
+  if (urls.size() > 1)
+    t->warn(flag, "has several URLs for a member; only " + urls[0].address() + " is used");
+  if (!urls[0].path.empty())
+    t->fail(flag, "members cannot use Unix domain sockets; use http:// or https://");
+  return urls[0];
+}
+
+// Guides for a single node advertise 0.0.0.0, which Linux takes for the loopback address.
+std::string dialable(sdk::HostPort address) {
+  if (address.is_wildcard()) address.host = "127.0.0.1";
+  return address.text();
+}
+
+// Returns the addresses by name.  This order is equal on all members, as initial_members requires.
+std::map<std::string, std::string> initial_cluster(bool has_tls, bool is_restart, Translation* t) {
+  constexpr std::string_view kFlag = "initial-cluster";
+  std::map<std::string, std::vector<Url>> urls;
+  for (const std::string& entry : t->list(kFlag)) {
+    const size_t equals = entry.find('=');
+    if (equals == std::string::npos) t->fail(kFlag, fmt::format("{:?} is not NAME=URL", entry));
+    // 'member add' prints no name for another member that has not started.
+    if (equals != 0)
+      urls[entry.substr(0, equals)].push_back(parse_url(kFlag, entry.substr(equals + 1), t));
+  }
+  std::map<std::string, std::string> members;
+  for (const auto& [name, list] : urls) {
+    const Url url = only_peer_url(kFlag, list, t);
+    if (url.has_tls != has_tls && !is_restart)
+      t->fail(kFlag, fmt::format("the URL of {:?} has another scheme than --listen-peer-urls; use "
+                                 "the same for all members",
+                                 name));
+    members[name] = dialable(url.tcp);
+  }
+  return members;
+}
+
+// ---- Clients
+
+Json api_entry(const char* name, std::string_view flag, const std::vector<Url>& urls, Json options,
+               Translation* t) {
+  std::map<std::string, bool> seen;  // whether each address has TLS
+  for (const Url& url : urls) {
+    const auto [first, is_new] = seen.emplace(url.address(), url.has_tls);
+    if (first->second != url.has_tls)
+      t->fail(flag, url.address() + " is listed with two schemes; give each its own port");
+    if (is_new && seen.size() > 1)
+      options[url.has_tls ? "other_addresses" : "plain_addresses"].push_back(url.address());
+  }
+  options["plain"] = !urls[0].has_tls;
+  return {
+      {"name", name}, {"plugin", "api-grpc"}, {"listen", urls[0].address()}, {"options", options}};
+}
+
+// Returns "" if the address to advertise follows from the one to listen on.
+std::string advertised_client_address(const Url& listen, Translation* t) {
+  constexpr std::string_view kFlag = "advertise-client-urls";
+  std::vector<Url> urls = urls_of(kFlag, t);
+  if (urls.empty()) return "";
+  sort_urls(&urls);
+  if (urls.size() > 1)
+    t->warn(kFlag, "has several URLs; the member list shows only " + urls[0].address());
+  if (urls[0].has_tls != listen.has_tls)
+    t->warn(kFlag,
+            "has another scheme than --listen-client-urls, whose scheme the member list shows");
+  return urls[0].tcp.port == 0 || urls[0].tcp.is_wildcard() ? "" : urls[0].address();
+}
+
+}  // namespace
+
+void translate_peers(const std::string& name, bool is_restart, Translation* t) {
+  constexpr std::string_view kListen = "listen-peer-urls",
+                             kAdvertise = "initial-advertise-peer-urls";
+  const Url listen = only_peer_url(kListen, urls_of(kListen, t, "http://localhost:2380"), t);
+  t->set(kListen, "bind_address", listen.address());
+  translate_peer_tls(listen.has_tls, t);
+
+  std::map<std::string, std::string> members = initial_cluster(listen.has_tls, is_restart, t);
+  std::string own = members.contains(name) ? members[name] : dialable(listen.tcp);
+  if (const std::vector<Url> urls = urls_of(kAdvertise, t); !urls.empty()) {
+    const Url url = only_peer_url(kAdvertise, urls, t);
+    own = dialable(url.tcp);
+    if (!is_restart && url.has_tls != listen.has_tls)
+      t->fail(kAdvertise, "has another scheme than --listen-peer-urls; use the same for both");
+    if (!is_restart && members.contains(name) && members[name] != own)
+      t->warn(kAdvertise, "differs from " + members[name] +
+                              " in --initial-cluster; both must lead to this member");
+  }
+  if (!t->has(kListen) && !sdk::parse_host_port(own).value_or(listen.tcp).is_loopback())
+    t->warn(kListen, "is missing, so other machines cannot reach this member");
+  if (!own.ends_with(":0")) t->set(kAdvertise, "advertise_address", own);
+
+  const std::string state = t->text("initial-cluster-state", "new");
+  if (state != "new" && state != "existing")
+    t->fail("initial-cluster-state", "must be new or existing");
+  if (!is_restart && !members.empty() && !members.contains(name))
+    t->fail("initial-cluster", fmt::format("has no member {:?}; add it, or correct --name", name));
+  std::vector<std::string> all, others;
+  for (const auto& [member, address] : members) {
+    all.push_back(fmt::format("{}={}", member, address));
+    if (member != name) others.push_back(address);
+  }
+  if (state == "existing") {
+    if (others.empty() && !is_restart)
+      t->fail("initial-cluster-state", "is existing, but --initial-cluster has no other member");
+    t->set("initial-cluster", "peers", others);
+  } else if (others.empty()) {
+    t->set("initial-cluster", "bootstrap", true);
+  } else {
+    t->set("initial-cluster", "initial_members", all);
+  }
+}
+
+void translate_clients(const Json& options, Json* apis, Translation* t) {
+  std::vector<Url> clients = urls_of("listen-client-urls", t, "http://localhost:2379");
+  sort_urls(&clients);
+  std::ranges::copy(urls_of("listen-client-http-urls", t), std::back_inserter(clients));
+  apis->push_back(api_entry("grpc", "listen-client-urls", clients, options, t));
+  apis->back()["advertise"] = advertised_client_address(clients[0], t);
+
+  const std::vector<Url> metrics = urls_of("listen-metrics-urls", t);
+  if (!metrics.empty()) {
+    Json monitoring = options;
+    monitoring.update(Json::parse(kMonitoringOptions));
+    apis->push_back(api_entry("metrics", "listen-metrics-urls", metrics, monitoring, t));
+  }
+  translate_client_tls(
+      std::ranges::any_of(clients, &Url::has_tls) || std::ranges::any_of(metrics, &Url::has_tls),
+      t);
+}
+
+}  // namespace kvstore::host::etcd
