@@ -155,8 +155,15 @@ def check_keyspaces(node, keyspaces):
     assert contains(listed, {name: one["document"] for name, one in keyspaces.items()}), listed
 
 
+def check_and_clear_alarms(node, alarms):
+    equal([[one.memberID, one.alarm] for one in node.maintenance.Alarm().alarms], alarms)
+    equal(call(node, "PUT", "/kv/app/name", "refused")[0], 507)
+    for member, alarm in alarms:
+        node.maintenance.Alarm(action="DEACTIVATE", memberID=member, alarm=alarm)
+
+
 def check_contents(node, expected):
-    """Checks everything that expected.json says about the data. Promotes a standby, but writes no key."""
+    """Checks everything that expected.json says. Promotes a standby and clears alarms, but writes no key."""
     node.wait_ready()
     if auth := expected.get("auth"):
         node.use(authorization=basic("root", auth["passwords"]["root"]))
@@ -164,6 +171,8 @@ def check_contents(node, expected):
     if mirror := expected.pop("mirror", None):
         assert contains(ok(node, "GET", "/mirror"), mirror)
         ok(node, "POST", "/mirror/promote", {"version": mirror["version"], "promotion": "detach"})
+    if alarms := expected.pop("alarms", None):
+        check_and_clear_alarms(node, alarms)
     equal(read_keys(node), expected["keys"])
     status = node.status()
     equal([member["node_id"] for member in status["members"]], expected["members"])
@@ -183,6 +192,9 @@ def check_contents(node, expected):
         found = ok(node, "GET", f"/leases/{lease['id']}")
         equal((found["ttl_ms"], [bytes_of(key, "key").decode() for key in found["keys"]]),
               (lease["ttl_ms"], lease["keys"]))
+        if "shared" in lease:
+            other = node.using(authorization=basic("app", auth["passwords"]["app"]))
+            equal(call(other, "POST", f"/leases/{lease['id']}/keepalive")[0], 200 if lease["shared"] else 403)
     for retry in expected["retries"]:
         check_retry(node, retry)
     for key, events in expected.get("origins", {}).items():
