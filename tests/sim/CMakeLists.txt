@@ -1,5 +1,5 @@
 kvs_library(kvs_sim
-  SOURCES checker.cpp clients.cpp faults.cpp formation.cpp keyspaces.cpp lease_attacks.cpp lease_clients.cpp nemesis.cpp plan.cpp quotas.cpp range_writes.cpp revision_bumps.cpp round_trips.cpp run.cpp stale_reads.cpp state_comparisons.cpp
+  SOURCES alarms.cpp checker.cpp clients.cpp faults.cpp formation.cpp keyspaces.cpp lease_attacks.cpp lease_clients.cpp nemesis.cpp plan.cpp quotas.cpp range_writes.cpp revision_bumps.cpp round_trips.cpp run.cpp stale_reads.cpp state_comparisons.cpp
           mirror/oracle.cpp mirror/run.cpp
           revocation/administrator.cpp revocation/oracle.cpp revocation/run.cpp revocation/users.cpp
           invariants/acknowledged_is_committed.cpp invariants/all.cpp invariants/bounded_queues.cpp

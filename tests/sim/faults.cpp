@@ -71,6 +71,7 @@ constexpr std::array<const char*, kFaultCount> kNames = {
     "leader away and back",
     "quota set",
     "quota reached",
+    "alarm raised",
     "read under a lease",
     "stale read",
     "refused as too stale",

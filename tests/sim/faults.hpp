@@ -79,6 +79,7 @@ enum class Fault : uint8_t {
   kRoundTrip,
   kQuotaSet,
   kQuotaReached,
+  kAlarmRaised,
   kLeaseRead,
   kStaleRead,
   kTooStale,

@@ -134,6 +134,7 @@ Plan Plan::draw(SimCluster* cluster, uint64_t seed) {
   // The seed selects these without a draw, so that they do not change the runs of other seeds.
   plan.round_trips = seed % 16 == 2 || seed % 16 == 9;
   plan.quotas = seed % 16 == 6 || seed % 16 == 9;
+  plan.alarms = seed % 16 == 6;
   if (plan.round_trips) plan.lease_clients = world.between(4, 10);
   return plan;
 }
@@ -185,6 +186,7 @@ std::string Plan::describe() const {
   add(leases, "leases");
   add(round_trips, "round-trips");
   add(quotas, "quotas");
+  add(alarms, "alarms");
   return fmt::format(
       "voters={} clients={} values<={}B lease clients={} steps={} delay<={}us drop={}% "
       "duplicate={}% "

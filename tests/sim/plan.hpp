@@ -32,6 +32,7 @@ struct Plan {
   bool losses = false;       // disk losses; excludes membership faults, see Nemesis
   bool round_trips = false;  // leadership moves away and back during disk faults
   bool quotas = false;
+  bool alarms = false;
   NetworkFaults network;
   DiskFaults disk;
 

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "sim/alarms.hpp"
 #include "sim/checker.hpp"
 #include "sim/clients.hpp"
 #include "sim/lease_attacks.hpp"
@@ -37,7 +38,8 @@ class Runner {
         nemesis_(&cluster_, &checker_, plan_, &result_.coverage),
         comparisons_(&cluster_, &checker_, &result_.coverage),
         bumps_(&cluster_, &checker_, &result_.coverage),
-        quotas_(&cluster_, &checker_) {
+        quotas_(&cluster_, &checker_),
+        alarms_(&cluster_, &checker_) {
     result_.plan = plan_.describe();
     if (!options.trace) return;
     nemesis_.on_act = [this](const std::string& line) { sink_.say("FAULT " + line); };
@@ -101,6 +103,7 @@ class Runner {
       if (plan_.leases) lease_attacks_.act();
       if (plan_.round_trips) maybe_move_leader_and_back(&cluster_, &result_.coverage);
       if (plan_.quotas) quotas_.act();
+      if (plan_.alarms) alarms_.act();
       cluster_.run_for(cluster_.world.between(kMs, plan_.step_max_us));
     }
   }
@@ -120,6 +123,8 @@ class Runner {
     }
     if (plan_.quotas && !quotas_.remove_all(kHealLimitUs))
       return fail("liveness: quotas can be removed", standing());
+    if (!alarms_.clear_all(kHealLimitUs))
+      return fail("liveness: alarms can be cleared", standing());
     // Let the clients reach a leader again. Keep this short: without faults they are so fast that
     // this phase would dominate the run.
     cluster_.run_for(500 * kMs);
@@ -253,6 +258,7 @@ class Runner {
   StateComparisons comparisons_;
   RevisionBumps bumps_;
   Quotas quotas_;
+  Alarms alarms_;
 };
 
 }  // namespace
