@@ -5,10 +5,12 @@ Method: real clusters, with a quota that a few large values fill.
 import json
 import os
 import subprocess
+import time
 
 import grpc
 
 from harness import BUILD, MIB, Cluster, Stream, equal, fails, pb, prefix, wait_for
+from replacement import members, start
 
 NO_SPACE = ("RESOURCE_EXHAUSTED", "etcdserver: mvcc: database space exceeded")
 QUOTA = 16 * MIB
@@ -61,6 +63,16 @@ def test_a_watch_sees_the_delete_that_makes_room():
             deleted = node.kv.DeleteRange(**prefix(b"k/"))
             node.kv.Compact(revision=deleted.header.revision)
             equal(len(stream.receive().events), deleted.deleted)
+
+
+def test_frequent_compactions_do_not_suspend_the_quota():
+    with Cluster(settings={"limits.quota_bytes": QUOTA}) as cluster, fails(*NO_SPACE):
+        for revision in range(2, 40):
+            cluster[0].kv.Put(key=b"k", value=bytes(MIB))
+            cluster[0].kv.Compact(revision=revision)
+            for _ in range(4):
+                cluster[0].kv.Put(key=b"k", value=bytes(MIB))
+                time.sleep(0.15)
 
 
 def test_a_new_quota_counts_the_existing_data():
@@ -117,6 +129,16 @@ def test_corrupt_stops_all_writes_and_readiness():
         for count in (1, 0):
             equal(len(node.maintenance.Alarm(action="DEACTIVATE", alarm="CORRUPT").alarms), count)
         node.kv.Put(key=b"k")
+
+
+def test_corrupt_stops_automatic_compaction():
+    with members(flags={"auto-compaction-retention": "2s"}) as (node,):
+        start(node)
+        first = node.kv.Put(key=b"k").header.revision
+        node.kv.Put(key=b"k")
+        node.maintenance.Alarm(action="ACTIVATE", alarm="CORRUPT")
+        time.sleep(14)  # the retention, and the time until an idle leader notices its end
+        equal(node.kv.Range(key=b"k", revision=first).count, 1)
 
 
 def test_their_number_is_limited():

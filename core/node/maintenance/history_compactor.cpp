@@ -37,6 +37,12 @@ std::optional<kv::Compact> compaction_of_source(const AppliedReport& state) {
   return kv::Compact{revision, kv::kCompactChangesMax, /*watchable=*/true};
 }
 
+// The history may be needed to repair the damage.
+Status check_not_corrupt(const AppliedReport& state) {
+  const Status alarm = kv::check_growth(state.alarms);
+  return alarm.reason() == Reason::kCorruptAlarm ? alarm : Status();
+}
+
 }  // namespace
 
 HistoryCompactor::HistoryCompactor(const Context& ctx, Proposer& proposer,
@@ -48,7 +54,10 @@ HistoryCompactor::HistoryCompactor(const Context& ctx, Proposer& proposer,
 void HistoryCompactor::on_applied() {
   retention_.on_applied(ctx_.applied());
   const uint64_t compacted = ctx_.applied().compacted_revision;
-  if (std::exchange(compacted_revision_, compacted) != compacted) compacted_at_ms_ = ctx_.now_ms();
+  // The quota ignores the history during the grace, so further compactions must not extend it.
+  if (std::exchange(compacted_revision_, compacted) != compacted && !quota_waits_)
+    grace_from_ms_ = ctx_.now_ms();
+  quota_waits_ = compaction_for_quota(ctx_).has_value();
   maybe_compact();
 }
 
@@ -59,8 +68,9 @@ void HistoryCompactor::maybe_compact() {
   std::optional<kv::Compact> due = retention_.due(proposer_.log_time_ms());
   if (!due && ctx_.options().history == kKeepUntilCompacted)
     due = compaction_of_source(ctx_.applied());
-  if (!due && ctx_.now_ms() >= compacted_at_ms_ + kWatchGraceMs) due = compaction_for_quota(ctx_);
+  if (!due && ctx_.now_ms() >= grace_from_ms_ + kWatchGraceMs) due = compaction_for_quota(ctx_);
   if (!due) return;
+  if (!check_not_corrupt(ctx_.applied()).ok() && !ctx_.raft().any_space_low()) return;
   compaction_proposed_ = true;
   proposer_.propose(*due, ctx_.now_ms() + kCompactDeadlineMs,
                     [this](ProposalOutcome&&) { compaction_proposed_ = false; });
@@ -69,8 +79,7 @@ void HistoryCompactor::maybe_compact() {
 void HistoryCompactor::compact(ControlPtr control) {
   const uint64_t revision = take_revision(control.get());
   if (revision == 0) return;
-  if (const Status alarm = kv::check_growth(ctx_.applied().alarms);
-      alarm.reason() == Reason::kCorruptAlarm)
+  if (const Status alarm = check_not_corrupt(ctx_.applied()); !alarm.ok())
     return control->fail(alarm);
   auto done = [revision](ControlPtr call, const ProposalOutcome& outcome) {
     if (outcome.code != Code::kOk) {

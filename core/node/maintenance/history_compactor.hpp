@@ -29,7 +29,8 @@ class HistoryCompactor {
 
   HistoryRetention retention_;
   bool compaction_proposed_ = false;
-  uint64_t compacted_revision_ = 0, compacted_at_ms_ = 0;
+  uint64_t compacted_revision_ = 0, grace_from_ms_ = 0;
+  bool quota_waits_ = false;  // for the end of the grace
 };
 
 }  // namespace kvstore::node
