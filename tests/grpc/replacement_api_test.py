@@ -136,6 +136,10 @@ def test_the_owner_revokes_a_lease_of_any_size():
         for page in range(101):
             owner.kv.Txn(success=[{"request_put": {"key": b"a/%d.%d" % (page, i), "lease": lease}}
                                   for i in range(1000)])
+        root.kv.Put(key=b"z", lease=lease)
+        with fails("PERMISSION_DENIED"):
+            owner.lease.LeaseRevoke(ID=lease)
+        equal(root.kv.DeleteRange(key=b"z").deleted, 1)
         owner.lease.LeaseRevoke(ID=lease)
         equal(root.kv.Range(**prefix(b"a/"), count_only=True).count, 0)
 

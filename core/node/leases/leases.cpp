@@ -176,7 +176,9 @@ void Leases::revoke(ControlPtr control) {
 // The state machine checks the owner too. This check keeps other users from delaying the expiry.
 void Leases::serve_revoke(ControlPtr control) {
   const Result<uint64_t> id = required_id(*control);
-  if (id && is_shared_with(*control, *id))
+  const std::optional<LeaseClock::Lease> lease = id ? clock_.find(*id) : std::nullopt;
+  // The state machine checks a limited number of keys, and a revocation cannot stop halfway.
+  if (lease && lease->shared && leader_.restricted_user(*control) != nullptr)
     return check_writable(std::move(control), *id, "", &Leases::begin_revoke);
   begin_revoke(std::move(control));
 }
