@@ -250,9 +250,11 @@ Status place_etcd_state(etcd::State* state, const seal::KeyPtr& key,
   Status status = fingerprint.status();
   if (status.ok() && encrypter) status = output_status(file.write(encrypter->finish()));
   if (!status.ok()) return status;
+  // The moment only ranks the members.  A change of users raises the index, but not the revision.
+  const uint64_t moment = state->summary().revision + state->summary().applied_index;
   status = write_plan(dir, {.fingerprint = *fingerprint,
                             .revision = revision,
-                            .moment_revision = state->summary().revision,
+                            .moment_revision = moment,
                             .is_of_etcd_member = !state->file().is_snapshot()});
   return status.ok() ? output_status(file.commit(/*replace=*/true)) : status;
 }

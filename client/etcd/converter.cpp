@@ -69,6 +69,7 @@ class Converter {
   Result<Summary> run() {
     const Bolt& bolt = file_.bolt();
     Status status = read_compaction();
+    if (status.ok()) status = read_applied_index();
     if (status.ok()) status = add_auth();
     if (status.ok()) status = bolt.scan("lease", [this](const auto& e) { return add_lease(e); });
     if (status.ok()) status = bolt.scan("key", [this](const auto& e) { return sort_event(e); });
@@ -95,6 +96,12 @@ class Converter {
     // The newest event may have been a tombstone, which a compaction removes.
     summary_.revision = std::max(summary_.revision, summary_.compacted_revision);
     return Status();
+  }
+
+  Status read_applied_index() {
+    const Result<std::string> value = file_.bolt().get("meta", "consistent_index");
+    if (value && value->size() == 8) summary_.applied_index = read_be64(value->data());
+    return value.status();
   }
 
   Status add_auth() {

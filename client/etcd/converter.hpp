@@ -13,6 +13,7 @@ namespace kvstore::etcd {
 struct Summary {
   uint64_t revision = 1;
   uint64_t compacted_revision = 0;  // the oldest readable one; watches start above it
+  uint64_t applied_index = 0;       // in etcd's log
   uint64_t keys = 0;
   uint64_t changes = 0;  // in the history
   uint64_t leases = 0;

@@ -53,15 +53,14 @@ constexpr std::chrono::seconds kFinalMessageTimeout{1};
 
 constexpr int kStderrMsMax = 1'000;
 
-Program program;
+Program program;  // constant once run_daemon() has set it
+
 Status check_etcd_data(const Config& config) {
   if (config.compatibility != "etcd") return Status();
   // kvstore-server must keep opening every directory that it has written.
   const bool allows_both = std::string_view(program.name) == "kvstore-server";
   return node::runtime::check_not_of_etcd(config.data_dir, allows_both);
 }
-
-// constant once run_daemon() has set it
 
 // Prints an error and returns `exit_code`.  Drops the message if stderr stays blocked.
 int report_error(const std::string& message, int exit_code) {

@@ -115,21 +115,42 @@ std::string text_of(const FlagSpec& flag, const YAML::Node& value) {
   return text;
 }
 
+// Returns true if the value is "", or has only such values.
+bool is_blank(const YAML::Node& value) {
+  const auto is_empty = [](const YAML::Node& one) {
+    return one.size() == 0 && one.Scalar().empty();
+  };
+  if (!value.IsMap()) return is_empty(value);
+  return std::all_of(value.begin(), value.end(),
+                     [&](const auto& entry) { return is_empty(entry.second); });
+}
+
+bool is_security_key(std::string_view name) {
+  constexpr std::string_view kKeys[] = {"cert-file",        "key-file",
+                                        "client-cert-file", "client-key-file",
+                                        "client-cert-auth", "trusted-ca-file",
+                                        "auto-tls",         "allowed-cn",
+                                        "allowed-hostname", "skip-client-san-verification"};
+  return std::ranges::count(kKeys, name) != 0;
+}
+
 // `role` is "client" or "peer" within the sections for TLS, and otherwise empty.
 Status read_entry(const std::string& source, const std::string& role, std::string name,
                   const YAML::Node& value, Flags* out) {
-  if (value.IsNull()) return {};
+  if (is_blank(value)) return {};
   if (name == "<<") return bad(source, "merge keys are not supported; write the keys out");
-  if (name == "discovery-config" && value.size() != 0)
+  if (name == "discovery-config")
     return bad(source, "is not supported: list the members in initial-cluster");
+  if (!role.empty() && !is_security_key(name))
+    return bad(source, "is unknown, and may be meant to restrict access; correct or remove it");
+  if (role == "client" && name == "skip-client-san-verification")
+    return {};  // only peers have this check
   if (!role.empty() && name.starts_with("allowed-")) {
     name = role + "-cert-" + name;
   } else if (role == "peer") {
     name = "peer-" + name;
   }
   const FlagSpec* flag = find_setting(name);
-  if (flag == nullptr && !role.empty())
-    return bad(source, "is unknown, and may be meant to restrict access; correct or remove it");
   if (flag == nullptr) {
     out->warnings.push_back(source + " is unknown and has no effect");
     return {};

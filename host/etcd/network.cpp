@@ -4,6 +4,7 @@
 #include <map>
 
 #include <fmt/format.h>
+#include <netinet/in.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -17,6 +18,10 @@ struct Url {
 
   std::string address() const {
     return path.empty() ? tcp.text() : std::string(sdk::kUnixPrefix) + path;
+  }
+  std::string text() const {
+    return fmt::format("{}{}://{}", path.empty() ? "http" : "unix", has_tls ? "s" : "",
+                       path.empty() ? tcp.text() : path);
   }
 };
 
@@ -38,10 +43,17 @@ Url parse_url(std::string_view flag, const std::string& text, Translation* t) {
   return {};
 }
 
-bool has_ipv6() {
+// Returns the wildcards that together serve all address families of this machine.
+std::vector<std::string> wildcards() {
   const int probe = ::socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (probe >= 0) ::close(probe);
-  return probe >= 0;
+  if (probe < 0) return {"0.0.0.0"};
+  int is_v6_only = 0;
+  socklen_t size = sizeof is_v6_only;
+  ::getsockopt(probe, IPPROTO_IPV6, IPV6_V6ONLY, &is_v6_only, &size);
+  ::close(probe);
+  std::vector<std::string> hosts{"::"};
+  if (is_v6_only != 0) hosts.emplace_back("0.0.0.0");
+  return hosts;
 }
 
 // Returns the URLs of a flag, or else the one in `otherwise`.
@@ -51,7 +63,7 @@ std::vector<Url> urls_of(std::string_view flag, Translation* t, const std::strin
   if (urls.empty() && !otherwise.empty()) urls.push_back(parse_url(flag, otherwise, t));
   // In etcd, either wildcard stands for both families.
   for (Url& url : urls) {
-    if (url.tcp.is_wildcard()) url.tcp.host = has_ipv6() ? "::" : "0.0.0.0";
+    if (url.tcp.is_wildcard()) url.tcp.host = wildcards().front();
   }
   return urls;
 }
@@ -163,6 +175,7 @@ void translate_client_tls(bool has_tls, Translation* t) {
 // Returns the one URL of a member.  A second one on the loopback interface serves no other member.
 Url only_peer_url(std::string_view flag, std::vector<Url> urls, Translation* t) {
   std::ranges::stable_partition(urls, [](const Url& url) { return !url.tcp.is_loopback(); });
+  urls.erase(std::ranges::unique(urls, {}, &Url::text).begin(), urls.end());
   if (urls.size() > 1 && !urls[1].tcp.is_loopback())
     t->fail(flag, "a member can have only one peer URL");
   if (urls.size() > 1)
@@ -203,8 +216,12 @@ std::map<std::string, std::string> initial_cluster(bool has_tls, bool is_restart
 
 // ---- Clients
 
-Json api_entry(const char* name, std::string_view flag, const std::vector<Url>& urls, Json options,
+Json api_entry(const char* name, std::string_view flag, std::vector<Url> urls, Json options,
                Translation* t) {
+  for (size_t i = 0, given = urls.size(); i < given; ++i) {
+    if (urls[i].tcp.is_wildcard())
+      urls.push_back({urls[i].has_tls, {wildcards().back(), urls[i].tcp.port}});
+  }
   std::map<std::string, bool> seen;  // whether each address has TLS
   for (const Url& url : urls) {
     const auto [first, is_new] = seen.emplace(url.address(), url.has_tls);
@@ -228,7 +245,8 @@ std::string advertised_client_address(const Url& listen, Translation* t) {
     t->warn(kFlag, "has several URLs; the member list shows only " + urls[0].address());
   if (urls[0].has_tls != listen.has_tls)
     t->warn(kFlag,
-            "has another scheme than --listen-client-urls, whose scheme the member list shows");
+            fmt::format("has another scheme than --listen-client-urls; the member list shows {}",
+                        listen.has_tls ? "https" : "http"));
   return urls[0].tcp.port == 0 || urls[0].tcp.is_wildcard() ? "" : urls[0].address();
 }
 
@@ -287,6 +305,7 @@ void translate_clients(const Json& options, Json* apis, Translation* t) {
   const std::vector<Url> metrics = urls_of("listen-metrics-urls", t);
   if (!metrics.empty()) {
     Json monitoring = options;
+    monitoring.erase("allowed_hosts");
     monitoring.update(Json::parse(kMonitoringOptions));
     apis->push_back(api_entry("metrics", "listen-metrics-urls", metrics, monitoring, t));
   }

@@ -76,7 +76,9 @@ def test_a_yaml_file_replaces_the_flags():
         file.write_text("name: 007\nwal-dir:\nlisten-client-urls: https://127.0.0.1:1\n"
                         "watch-progress-notify-interval: 2000000000\nlog-outputs: [stderr]\n"
                         "client-transport-security:\n  cert-file: c\n  key-file: k\n"
-                        "  trusted-CA-file: ca\n  client-cert-auth: yes\n  allowed-cn: [a, b]\n")
+                        "  trusted-CA-file: ca\n  client-cert-auth: yes\n  allowed-cn: [a, b]\n"
+                        "  ca-file: ''\n  skip-client-san-verification: false\n"
+                        "discovery-config: {token: ''}\n")
         found = config("--name=ignored", f"--config-file={file}")
         equal((found["node_id"], found["apis"][0]["options"]["progress_notify_ms"]), ("007", 2000))
         equal([found["tls"][key] for key in ("api_cert_file", "certificate_users", "client_names")],
@@ -84,6 +86,7 @@ def test_a_yaml_file_replaces_the_flags():
         for text, problem in [("name: [", "invalid YAML"), ("ETCD_NAME=a", "must have lines"),
                               ("name: a\nname: b", "twice"), ("name: {a: b}", "line 1"),
                               ("<<: {name: a}", "merge"), ("discovery-config: {token: a}", "not supported"),
+                              ("client-transport-security: {data-dir: a}", "unknown"),
                               ("client-transport-security: {trusted-ca: a}", "unknown")]:
             file.write_text(text)
             assert problem in run("--check-config", f"--config-file={file}", code=2)[1]
@@ -129,11 +132,12 @@ def test_a_directory_of_etcd_is_refused_and_migrated():
         return {path: (path.stat().st_mode, path.is_file() and path.read_bytes())
                 for path in [folder, *folder.rglob("*")]}
     with Etcd() as etcd, members(3) as nodes:
+        revision = etcd.kv.Put(key=b"k", value=b"v").header.revision
         etcd.process.terminate()
         etcd.wait_exit()
         behind = shutil.copytree(etcd.data_dir, nodes[0].data_dir.with_name("behind"))
         etcd.start()
-        revision = wait_for("etcd", lambda: etcd.kv.Put(key=b"k", value=b"v")).header.revision
+        wait_for("etcd", lambda: etcd.auth.RoleAdd(name="late"))  # at the same revision
         etcd.process.terminate()
         etcd.wait_exit()
         etcd.data_dir.chmod(0o755)
@@ -148,6 +152,7 @@ def test_a_directory_of_etcd_is_refused_and_migrated():
         for node in nodes:
             found = wait_for("the key", lambda node=node: node.kv.Range(key=b"k"))
             equal(found.kvs[0].mod_revision, revision)
+            equal(list(node.auth.RoleList().roles), ["late"])
         nodes[0].stop()
         run(*nodes[0].command()[2:], f"--salvage={behind}/salvaged")
         shutil.move(behind / "member", nodes[0].data_dir)
@@ -168,6 +173,21 @@ def test_a_wildcard_serves_each_family_and_host_name():
                 with contextlib.closing(http.client.HTTPConnection(host, node.grpc_port)) as connection:
                     connection.request("GET", "/version", headers={"Host": "etcd.test"} | origin)
                     equal(connection.getresponse().status, status)
+
+
+def test_a_wildcard_serves_ipv4_despite_bindv6only():
+    script = 'ip link set lo up; echo 1 > /proc/sys/net/ipv6/bindv6only; exec "$@"'
+    subprocess.run(["unshare", "--map-root-user", "--net", "sh", "-c", script, "sh", Path(__file__).with_name("run"),
+                    "replacement-flags-a-wildcard-serves-each-family-and-host-name"], check=True)
+
+
+def test_a_repeated_peer_url_counts_once():
+    equal(config("--listen-peer-urls=http://10.0.0.1:1,http://10.0.0.1:1")["bind_address"], "10.0.0.1:1")
+
+
+def test_the_host_whitelist_spares_the_metrics():
+    apis = config("--host-whitelist=a.test", "--listen-metrics-urls=http://localhost:1")["apis"]
+    equal([api["options"].get("allowed_hosts", []) for api in apis], [["a.test"], []])
 
 
 def test_unix_sockets_and_several_addresses():

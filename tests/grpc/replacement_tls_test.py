@@ -80,6 +80,7 @@ def test_an_allowed_name_matches_only_its_own_kind():
     by_cn, by_host = pki.user("app.test", names=[]), pki.user("other", names=["app.test", "10.0.0.7"])
     for kind, name, allowed, refused in [("cn", "app.test", by_cn, by_host),
                                          ("hostname", "app.test", by_host, by_cn),
+                                         ("hostname", "app.test.", by_host, by_cn),
                                          ("hostname", "10.0.0.7", by_host, by_cn)]:
         with members(flags={"client-cert-allowed-" + kind: name}, scheme="https") as (node,):
             with_certificates([node], pki, pki)
