@@ -115,14 +115,13 @@ std::string text_of(const FlagSpec& flag, const YAML::Node& value) {
   return text;
 }
 
-// Returns true if the value is "", or has only such values.
 bool is_blank(const YAML::Node& value) {
-  const auto is_empty = [](const YAML::Node& one) {
-    return one.size() == 0 && one.Scalar().empty();
-  };
-  if (!value.IsMap()) return is_empty(value);
-  return std::all_of(value.begin(), value.end(),
-                     [&](const auto& entry) { return is_empty(entry.second); });
+  return value.size() == 0 && value.Scalar().empty();
+}
+
+bool has_only_blanks(const YAML::Node& section) {
+  return section.IsMap() && std::all_of(section.begin(), section.end(),
+                                        [](const auto& entry) { return is_blank(entry.second); });
 }
 
 bool is_security_key(std::string_view name) {
@@ -137,7 +136,7 @@ bool is_security_key(std::string_view name) {
 // `role` is "client" or "peer" within the sections for TLS, and otherwise empty.
 Status read_entry(const std::string& source, const std::string& role, std::string name,
                   const YAML::Node& value, Flags* out) {
-  if (is_blank(value)) return {};
+  if (is_blank(value) || (name == "discovery-config" && has_only_blanks(value))) return {};
   if (name == "<<") return bad(source, "merge keys are not supported; write the keys out");
   if (name == "discovery-config")
     return bad(source, "is not supported: list the members in initial-cluster");
@@ -156,7 +155,7 @@ Status read_entry(const std::string& source, const std::string& role, std::strin
     return {};
   }
   const std::string text = text_of(*flag, value);
-  if (text.empty()) return {};
+  if (text.empty()) return bad(source, "has an empty element; correct or remove it");
   if (out->values.contains(flag->name)) return bad(source, "is set twice; remove one of them");
   return store(*flag, source, text, out);
 }

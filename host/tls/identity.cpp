@@ -73,10 +73,12 @@ bool matches_one(const Names& names, const std::string& pattern) {
         X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS;
     const int as_address = X509_check_ip_asc(names.certificate, value.c_str(), 0);
     if (as_address >= 0) return as_address == 1;
-    const size_t size = value.size() - (value.ends_with('.') ? 1 : 0);
+    const auto has_host = [&](size_t size) {
+      return X509_check_host(names.certificate, value.c_str(), size, kFlags, nullptr) == 1;
+    };
     // To OpenSSL, a leading dot would mean any subdomain.
-    return !value.starts_with('.') &&
-           X509_check_host(names.certificate, value.c_str(), size, kFlags, nullptr) == 1;
+    if (value.starts_with('.')) return false;
+    return has_host(value.size()) || (value.ends_with('.') && has_host(value.size() - 1));
   }
   for (const auto* list : {&names.uris, &names.hosts, &names.common}) {
     for (const std::string& name : *list) {

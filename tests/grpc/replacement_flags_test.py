@@ -86,6 +86,9 @@ def test_a_yaml_file_replaces_the_flags():
         for text, problem in [("name: [", "invalid YAML"), ("ETCD_NAME=a", "must have lines"),
                               ("name: a\nname: b", "twice"), ("name: {a: b}", "line 1"),
                               ("<<: {name: a}", "merge"), ("discovery-config: {token: a}", "not supported"),
+                              ("data-dir: {{ dir }}", "line 1"),
+                              ("client-transport-security: {allowed-cn: {a, b}}", "line 1"),
+                              ("client-transport-security: {allowed-cn: ['']}", "empty"),
                               ("client-transport-security: {data-dir: a}", "unknown"),
                               ("client-transport-security: {trusted-ca: a}", "unknown")]:
             file.write_text(text)

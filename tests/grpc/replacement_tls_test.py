@@ -77,10 +77,12 @@ def test_a_client_of_the_same_ca_is_not_a_peer():
 
 def test_an_allowed_name_matches_only_its_own_kind():
     pki = Pki()
-    by_cn, by_host = pki.user("app.test", names=[]), pki.user("other", names=["app.test", "10.0.0.7"])
+    by_cn = pki.user("app.test", names=[])
+    by_host = pki.user("other", names=["app.test", "dot.test.", "10.0.0.7"])
     for kind, name, allowed, refused in [("cn", "app.test", by_cn, by_host),
                                          ("hostname", "app.test", by_host, by_cn),
                                          ("hostname", "app.test.", by_host, by_cn),
+                                         ("hostname", "dot.test.", by_host, by_cn),
                                          ("hostname", "10.0.0.7", by_host, by_cn)]:
         with members(flags={"client-cert-allowed-" + kind: name}, scheme="https") as (node,):
             with_certificates([node], pki, pki)
