@@ -342,6 +342,7 @@ TEST_CASE("an-old-copy-starts-while-the-leader-is-down") {
   });
   CHECK(third.http("GET", "/readyz").status == 503);
   cluster[0].start();
+  cluster.wait_healthy(cluster[0]);  // it votes before its API listens
   fixture.put("k/goes-on", "v");
   fixture.check_others();
   const auto members = cluster.leader().client().status();
