@@ -25,6 +25,6 @@ add_custom_target(kvstore-http DEPENDS kvstore-server kvstore-client storage-lev
   log-file transport-thrift api-http)
 # Everything except the tests.
 add_custom_target(kvstore)
-add_dependencies(kvstore kvstore-http api-grpc kvstore-plugin-check)
+add_dependencies(kvstore kvstore-http kvstore-etcd api-grpc kvstore-plugin-check)
 include(cmake/KvsInstall.cmake)
 include(cmake/KvsPackage.cmake)
