@@ -191,7 +191,7 @@ const FlagSpec* find_flag(std::string_view name) {
 
 std::string help_text() {
   return "kvstore-etcd: a kvstore node that takes etcd's flags\nUsage: kvstore-etcd [FLAGS]\n\n"
-         "Each flag of etcd is also a variable: --data-dir is ETCD_DATA_DIR. A flag overrides it.\n"
+         "Each flag of etcd is also a variable: --data-dir is ETCD_DATA_DIR. The two must agree.\n"
          "docs/from-etcd.md explains how to move the data, and what differs from etcd.\n" +
          help_section("Options", kUsed) + help_section("Options of kvstore-server", kForwarded) +
          help_section("Refused options", kRefused) +

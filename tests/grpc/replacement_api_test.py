@@ -102,7 +102,7 @@ def renew(client, lease):
 def test_users_share_a_lease_if_they_can_write_its_keys():
     with members(3) as nodes:
         start(*nodes)
-        root, owner, partner, stranger = add_users(nodes[1], owner=b"a/", partner=b"a/", stranger=b"b/")
+        root, owner, partner, other = add_users(nodes[1], owner=b"a/", partner=b"a/", other=b"b/")
         lease = owner.lease.LeaseGrant(TTL=600).ID
         for page in range(11):
             owner.kv.Txn(success=[{"request_put": {"key": b"a/%d.%d" % (page, i), "lease": lease}}
@@ -111,7 +111,7 @@ def test_users_share_a_lease_if_they_can_write_its_keys():
         equal(renew(partner, lease), 600)
         equal([found.ID for found in partner.lease.LeaseLeases().leases], [lease])
         root.kv.Put(key=b"z/last", lease=lease)
-        for client, key in [(stranger, b"b/k"), (partner, b"a/k")]:
+        for client, key in [(other, b"b/k"), (partner, b"a/k")]:
             equal(client.lease.LeaseTimeToLive(ID=lease).grantedTTL, 600)
             for call, fields in [(client.kv.Put, {"key": key, "lease": lease}),
                                  (renew, {"client": client, "lease": lease}),
