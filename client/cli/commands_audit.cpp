@@ -26,7 +26,7 @@ namespace audit {
 namespace {
 
 // These accept any JSON value.  They return null, "" and 0 if there is no such member.
-const Json& member(const Json& object, const std::string& name) {
+const Json& member(const Json& object, std::string_view name) {
   static const Json kNull;
   const auto found = object.find(name);
   return found == object.end() ? kNull : *found;

@@ -548,7 +548,7 @@ kv::auth::Change first_administrator(const Rules& rules, const VerbInputs& input
   const User* old_user = rules.user(name);
   User user = old_user != nullptr ? *old_user : User{name, call.settings.next_number++, 1, {}, {}};
   if (user.password_hash.empty()) user.password_hash = inputs.password_hash;
-  user.roles = {role.number};
+  user.roles.assign(1, role.number);
   call.put(role);
   call.put(user);
   call.settings.mode = mode;

@@ -84,7 +84,7 @@ void add_enclosed(char open, Bytes items, char close, std::string* out) {
 }
 
 // Returns null if `object` is not an object or has no such member.
-const Json& member(const Json& object, const std::string& name) {
+const Json& member(const Json& object, std::string_view name) {
   static const Json kNull;
   const auto found = object.find(name);
   return found == object.end() ? kNull : *found;
