@@ -11,8 +11,6 @@ namespace {
 
 // Checks that stop() released everything.
 void check_stopped(const CheckedApi& api) {
-  // The host drains the engine first, so every completion has run.
-  KVS_ASSERT(api.pending == 0);
   const std::pair<const char*, size_t> left[] = {{"readers", api.readers.size()},
                                                  {"uploads", api.uploads.size()},
                                                  {"watches", api.watches.size()},
@@ -24,12 +22,18 @@ void check_stopped(const CheckedApi& api) {
   }
 }
 
+// A call that the engine accepted after its drain may complete after stop(), but not after close().
+void close_api(kvs_api* handle) noexcept {
+  KVS_ASSERT(CheckedApi::of(handle).pending == 0);
+  CheckedApi::close(handle);
+}
+
 constexpr kvs_api_api kApiTable = {sizeof(kvs_api_api),
                                    0,
                                    /*open=*/nullptr,
                                    CheckedApi::start,
                                    CheckedApi::stop<check_stopped>,
-                                   CheckedApi::close,
+                                   close_api,
                                    CheckedApi::bound_address};
 
 }  // namespace

@@ -351,6 +351,15 @@ TEST_CASE_FIXTURE(Fixture, "handles left open at stop are reported") {
   e->blob_close(blob);
 }
 
+TEST_CASE_FIXTURE(Fixture, "a call may complete between stop and close") {
+  Api api = started();
+  REQUIRE(submit() == KVS_OK);
+  api.stop();
+  engine.complete();
+  CHECK(outcome.count == 1);
+  CHECK(host.take_bugs().empty());
+}
+
 TEST_CASE_FIXTURE(Fixture, "an engine that violates the contract aborts") {
   Api api = started();
   CHECK(aborts([&] {
@@ -364,7 +373,8 @@ TEST_CASE_FIXTURE(Fixture, "an engine that violates the contract aborts") {
   }));
   CHECK(aborts([&] {
     (void)submit();
-    api.stop();  // not drained
+    api.stop();
+    api.close();  // the call never completed
   }));
   CHECK(aborts([&] {
     kvs_reader* now = nullptr;
