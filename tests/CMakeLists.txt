@@ -21,16 +21,17 @@ endforeach()
 include(checked_plugins.cmake)
 
 # kvs_python_tests(AREA FOLDER [ARGS pattern...] [PROPERTIES ...]): one CTest entry AREA.CASE for each
-# case that FOLDER/run finds.  See grpc/README.md.
+# case that `run` finds in FOLDER.  See harness/README.md.
 function(kvs_python_tests area folder)
   cmake_parse_arguments(ARG "" "" "ARGS;PROPERTIES" ${ARGN})
   add_executable(${area}_cases IMPORTED)
-  set_target_properties(${area}_cases PROPERTIES IMPORTED_LOCATION ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/run)
+  set_target_properties(${area}_cases PROPERTIES IMPORTED_LOCATION ${CMAKE_SOURCE_DIR}/tests/run)
   set(environment KVS_BUILD=${CMAKE_BINARY_DIR})
   if(KVS_SANITIZE)
     list(APPEND environment KVS_SANITIZE=1)
   endif()
-  kvs_discover_tests(${area} PROGRAM ${area}_cases ARGS ${ARG_ARGS} ENV ${environment}
+  kvs_discover_tests(${area} PROGRAM ${area}_cases ENV ${environment}
+    ARGS ${CMAKE_CURRENT_SOURCE_DIR}/${folder} ${ARG_ARGS}
     PROPERTIES LABELS ${area} TIMEOUT 900 SKIP_RETURN_CODE 77 ${ARG_PROPERTIES})
 endfunction()
 

@@ -4,17 +4,13 @@ Method: changes the rules of a real server, and compares them with those of rest
 are killed, because a clean stop stores a base that has the rules.
 """
 import json
-import sys
 from typing import Any
 
 from agent import CALM, Agent, call, client, new_key, put
+from cluster.security.guarded import ROOT_PASSWORD, Guarded
 from harness import Cluster, Node, equal
-from protocol import ROOT
+from releases.data_fixture import FixtureNode, unpacked
 from restoring import LIGHT, restore, running
-
-sys.path += [str(ROOT / "tests/cluster/security"), str(ROOT / "tests/releases")]
-from data_fixture import FixtureNode, unpacked
-from guarded import ROOT_PASSWORD, Guarded
 
 SETTINGS = CALM | LIGHT | {"auth.hash_cost": 1}
 

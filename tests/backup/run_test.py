@@ -8,17 +8,13 @@ import random
 import re
 import socket
 import subprocess
-import sys
 import urllib.request
 
 from agent import CALM, CLIENT, Agent, call, catalogs, client, new_key, put
 from checks import check_complete, recorded, status
-from harness import MIB, TIMEOUT, Cluster, equal, free_port, spawn, wait_for
-from protocol import ROOT
-
-sys.path.append(str(ROOT / "tests/cluster/security"))
-from guarded import guarded, may
-from pki import Pki
+from cluster.security.guarded import guarded, may
+from harness import MIB, ROOT, TIMEOUT, Cluster, equal, free_port, spawn, wait_for
+from harness.pki import Pki
 
 
 def test_contents():

@@ -6,7 +6,7 @@ import functools
 import re
 import subprocess
 
-from blocks import ROOT, blocks_of, pages
+from harness.blocks import ROOT, blocks_of, pages
 from page import BUILD
 
 SHELLS = {"bash", "sh", "shell", "console", "zsh"}

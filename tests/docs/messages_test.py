@@ -5,7 +5,7 @@ version are looked up in the source.
 """
 import re
 
-from blocks import ROOT, Block, blocks_of, missing_line
+from harness.blocks import ROOT, Block, blocks_of, missing_line
 from page import run_text
 
 NOT_PROVOKED = {

@@ -7,7 +7,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from blocks import ROOT, blocks_of, missing_line
+from harness.blocks import ROOT, blocks_of, missing_line
 
 BUILD = Path(os.environ.get("KVS_BUILD", ROOT / "build")).resolve()
 TIMEOUT = 600 if os.environ.get("KVS_SANITIZE") else 120  # seconds, for one block

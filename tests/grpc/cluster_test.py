@@ -12,7 +12,7 @@ import grpc
 
 from harness import (BUILD, MIB, TIMEOUT, Cluster, Etcd, Receiver, equal, fails, free_port, pb,
                      wait_for)
-from protocol import make_channel, make_stub, messages
+from harness.protocol import make_channel, make_stub, messages
 
 
 def as_json(server, *arguments):

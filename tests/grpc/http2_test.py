@@ -5,7 +5,7 @@ import time
 
 import raw_http2 as h2
 from harness import MIB, TIMEOUT, Cluster, equal, fails, pb, wait_for
-from protocol import messages
+from harness.protocol import messages
 from raw_http2 import PUT, RANGE, WATCH, Client, frame, framed, metric
 
 PUT_KEY = framed(pb.PutRequest(key=b"key", value=b"value"))

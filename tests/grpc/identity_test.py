@@ -10,7 +10,7 @@ import http.client
 import json
 
 from harness import BUILD, TIMEOUT, Cluster, Receiver, Stream, equal, fails, free_port, wait_for
-from protocol import make_channel, make_stub
+from harness.protocol import make_channel, make_stub
 
 NATIVE = "kvstore.v1.KvStore"
 REFUSALS = [(-4, 401, "unauthenticated", "UNAUTHENTICATED", "invalid auth token"),

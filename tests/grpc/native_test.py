@@ -7,7 +7,7 @@ import time
 import grpc
 
 from harness import MIB, TIMEOUT, Cluster, equal, wait_for
-from protocol import make_channel, make_stub, messages
+from harness.protocol import make_channel, make_stub, messages
 
 pb = messages("kvstore.v1")
 SERVICE = "kvstore.v1.KvStore"

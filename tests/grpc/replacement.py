@@ -2,16 +2,12 @@
 import contextlib
 import json
 import subprocess
-import sys
 import tempfile
 import urllib.error
 import urllib.request
 from pathlib import Path
 
 from harness import BUILD, TIMEOUT, Node, Server, _cleanup, equal, wait_for
-from protocol import ROOT
-
-sys.path.append(str(ROOT / "tests/cluster/security"))
 
 PROGRAM = BUILD.absolute() / "bin/kvstore-etcd"
 READY = "ready to serve client requests"

@@ -13,8 +13,8 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from harness import BUILD, Etcd, equal, fails, free_port, wait_for
-from protocol import make_channel, make_stub
+from harness import BUILD, ROOT, Etcd, equal, fails, free_port, wait_for
+from harness.protocol import make_channel, make_stub
 from replacement import Member, config, get, members, run, start
 
 
@@ -180,7 +180,7 @@ def test_a_wildcard_serves_each_family_and_host_name():
 
 def test_a_wildcard_serves_ipv4_despite_bindv6only():
     script = 'ip link set lo up; echo 1 > /proc/sys/net/ipv6/bindv6only; exec "$@"'
-    subprocess.run(["unshare", "--map-root-user", "--net", "sh", "-c", script, "sh", Path(__file__).with_name("run"),
+    subprocess.run(["unshare", "--map-root-user", "--net", "sh", "-c", script, "sh", ROOT / "tests/run", "grpc",
                     "replacement-flags-a-wildcard-serves-each-family-and-host-name"], check=True)
 
 

@@ -10,7 +10,7 @@ from harness import BUILD, TIMEOUT, equal, fails, free_port, tls_context, wait_f
 from replacement import get, members, run, start
 
 # isort: split
-from pki import CLIENT, SERVER, Pki, write
+from harness.pki import CLIENT, SERVER, Pki, write
 
 
 def with_certificates(nodes, clients, peers):

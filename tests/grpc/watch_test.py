@@ -10,7 +10,7 @@ import re
 
 from harness import (MIB, REQUIRE_LEADER, SANITIZED, TIMEOUT, Cluster, equal, fails, pb, prefix,
                      wait_for)
-from protocol import make_channel, make_stub
+from harness.protocol import make_channel, make_stub
 
 ALL = -1  # the id of a progress report for all watches
 

@@ -6,7 +6,7 @@ import secrets
 import subprocess
 
 from harness import BUILD, TIMEOUT, Cluster, basic, free_port, wait_for
-from protocol import make_channel, make_stub
+from harness.protocol import make_channel, make_stub
 
 
 def request(node, method, path, body=None, headers=None, port=None):

@@ -5,7 +5,7 @@ from faulty_proxy import Proxies
 from harness import TIMEOUT, Cluster, Program, equal, free_port
 from languages import typescript_package
 
-from browser import chromium
+from ui.browser import chromium
 
 SCRIPT = """
 const [servers, done] = arguments;

@@ -3,7 +3,7 @@ import re
 
 from languages import ROOT
 
-from blocks import blocks_of
+from harness.blocks import blocks_of
 
 FRAMES = {
     "python": "import time\nimport kvstore\nkv = kvstore.Client()\n%s",

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from harness import BUILD, ROOT, Program
 
-sys.path += [str(ROOT / folder) for folder in ("scripts/linters", "tests/cluster/security", "tests/docs", "tests/ui")]
+sys.path.append(str(ROOT / "scripts/linters"))
 import tools
 
 BINDINGS = ROOT / "bindings"

@@ -15,7 +15,7 @@ from faulty_proxy import Proxies
 from harness import BUILD, OVERHEAD, TIMEOUT, Cluster, equal, wait_for
 from languages import Driver
 
-from accounts import secured
+from cluster.security.accounts import secured
 
 
 class Scenario(contextlib.ExitStack):

@@ -10,7 +10,7 @@ from pathlib import Path
 from harness import BUILD, equal, wait_for
 from languages import Driver
 
-from accounts import ok, secured
+from cluster.security.accounts import ok, secured
 
 
 def check(language):

@@ -7,10 +7,10 @@ import re
 import time
 import urllib.request
 
-from harness import MIB, Cluster, basic, equal, fails, free_port, wait_for
-from mirrors import (TESTS, Mirror, as_root, await_copy, await_equal, client, compact, create, keys, leases, mirror,
+from harness import MIB, ROOT, Cluster, basic, equal, fails, free_port, wait_for
+from harness.pki import Pki
+from mirrors import (Mirror, as_root, await_copy, await_equal, client, compact, create, keys, leases, mirror,
                      ok, put, refusal, request, status, turn_auth_on, urls, value_of)
-from pki import Pki
 
 FAST_LOGINS = {"auth.hash_cost": 1}
 
@@ -39,7 +39,7 @@ def test_keys_history_and_leases():
             with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics") as metrics:
                 scrape = metrics.read().decode()
         assert "\nkvstore_mirror_bases_total 1\n" in scrape
-        reference = (TESTS.parent / "host/METRICS.md").read_text()
+        reference = (ROOT / "host/METRICS.md").read_text()
         equal(set(re.findall(r"# TYPE (\w+) (\w+)", scrape)),
               set(re.findall(r"`(kvstore_mirror_\w+)` \| (\w+)", reference)))
         for path in ("/watch?prefix=&from_revision=1&wait=1s", "/kv?revision=6",

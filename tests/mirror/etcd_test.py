@@ -7,8 +7,8 @@ import shutil
 import time
 
 from harness import MIB, Cluster, Etcd, Stream, basic, equal, pb, prefix, wait_for
+from harness.pki import Pki
 from mirrors import Mirror, as_root, await_copy, await_equal, keys, leases, mirror, status
-from pki import Pki
 from workload import in_background
 
 ALL = {"key": b"\0", "range_end": b"\0"}

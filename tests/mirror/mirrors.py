@@ -4,15 +4,11 @@ import contextlib
 import json
 import shutil
 import subprocess
-import sys
 import tempfile
 from pathlib import Path
 
-TESTS = Path(__file__).resolve().parents[1]
-sys.path += [str(TESTS / folder) for folder in ("keyspaces", "cluster/security")]
-
-from harness import BUILD, TIMEOUT, Etcd, equal, spawn, wait_for  # noqa: E402
-from spaces import client, create, ok, refusal, request, turn_auth_on  # noqa: E402, F401
+from harness import BUILD, TIMEOUT, Etcd, equal, spawn, wait_for
+from keyspaces.spaces import client, create, ok, refusal, request, turn_auth_on  # noqa: F401
 
 CLIENT = BUILD / "bin/kvstore-client"
 

@@ -4,15 +4,12 @@ Method: real clusters.  Small disks are tmpfs mounts.
 """
 import json
 import os
-import sys
 import time
 
+from backup.agent import with_small_disks
 from harness import MIB, Cluster, Etcd, equal, wait_for
-from mirrors import TESTS, Mirror, await_copy, copy_once, ok, put, status
+from mirrors import Mirror, await_copy, copy_once, ok, put, status
 from switch_test import proxy
-
-sys.path.append(str(TESTS / "backup"))
-from agent import with_small_disks
 
 
 def await_compaction(cluster, revision):

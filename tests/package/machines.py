@@ -9,8 +9,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from blocks import blocks_of, missing_line
 from harness import BUILD, ROOT, spawn, wait_for
+from harness.blocks import blocks_of, missing_line
 
 PACKAGES = BUILD.resolve() / "packages"
 DEBIAN = BUILD.resolve() / "tests/package/debian"

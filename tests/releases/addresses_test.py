@@ -3,14 +3,11 @@
 Method: a real server starts on a fixture, in namespaces with their own host names and IPv6 setting.
 """
 import json
-import sys
 from pathlib import Path
 
 from data_fixture import SERVER, file_hashes, run, unpacked
+from docs.page import isolation
 from harness import equal, spawn, wait_for
-
-sys.path.append(str(Path(__file__).parents[1] / "docs"))
-from page import isolation
 
 HOSTS = "127.0.0.3 both\n127.0.0.2 both\n127.0.0.9 remote\n10.9.9.9 remote\nfd00::5 remote\n"
 

@@ -5,15 +5,13 @@ import hashlib
 import json
 import shutil
 import subprocess
-import sys
 import tarfile
 import tempfile
 from pathlib import Path
 from urllib.parse import quote
 
-sys.path += [str(Path(__file__).parents[1] / folder) for folder in ("grpc", "routes")]
-from api import bytes_of, call, encode, ok
 from harness import BUILD, TIMEOUT, Node, basic, equal, wait_for
+from routes.api import bytes_of, call, encode, ok
 
 FIXTURES = Path(__file__).parent / "fixtures"
 SERVER, CLIENT = BUILD / "bin/kvstore-server", BUILD / "bin/kvstore-client"

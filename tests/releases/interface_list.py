@@ -14,9 +14,9 @@ from typing import Any
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto, FileDescriptorProto
 
 FOLDER = Path(__file__).resolve().parent
-sys.path += [str(FOLDER.parent / "grpc"), str(FOLDER.parent / "cluster/security")]
+sys.path.insert(0, str(FOLDER.parent))
 from harness import BUILD, TIMEOUT, Cluster, Node, Program, free_port, messages, wait_for  # noqa: E402
-from pki import Pki  # noqa: E402
+from harness.pki import Pki  # noqa: E402
 
 Entry = tuple[str, str]  # a subject such as "command kvstore-client put", and one of its items
 Json = dict[str, Any]

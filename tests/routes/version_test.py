@@ -9,8 +9,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from harness import BUILD, Cluster, equal
-from protocol import ROOT
+from harness import BUILD, ROOT, Cluster, equal
 
 PROJECT = """cmake_minimum_required(VERSION 3.25)
 project(probe CXX)

@@ -4,11 +4,11 @@ Method: enters hostile text in every field, and compares the result with the API
 """
 from urllib.parse import quote
 
+from cluster.security.accounts import secured
 from console import (HOSTILE, SETTINGS, audit, check_quiet, confirm, console, ok, put, refused,
                      url_of)
-from accounts import secured
-from api import call
 from harness import basic, equal
+from routes.api import call
 from users_test import log_in
 
 USER, ROLE = (f"/auth/{kind}/{quote(HOSTILE, safe='')}" for kind in ("users", "roles"))

@@ -5,8 +5,8 @@ Method: writes through the API, and waits for the result in the browser.
 from selenium.webdriver import Keys
 
 from console import audit, check_quiet, console, ok, put, see_links, stored, three_nodes, url_of
-from api import put_all
 from harness import equal
+from routes.api import put_all
 
 
 def test_lists_watches_and_leases():

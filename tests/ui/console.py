@@ -1,15 +1,12 @@
 """A browser that shows the console of a real cluster, and the checks that apply to every page."""
 import contextlib
 import re
-import sys
 from pathlib import Path
 from urllib.parse import quote, urlsplit
 
 from browser import chromium
-from harness import BUILD, ROOT, Cluster, equal
-
-sys.path += [str(ROOT / "tests/routes"), str(ROOT / "tests/cluster/security")]
-from api import ok  # noqa: E402
+from harness import BUILD, Cluster, equal
+from routes.api import ok
 
 SETTINGS = {"raft.election_timeout_ms": 5000}
 HOSTILE = """<img src=x onerror="console.error(1)"></p>'&amp;%2f?#键"""

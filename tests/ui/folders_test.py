@@ -7,11 +7,11 @@ import re
 import subprocess
 from urllib.parse import quote
 
+from cluster.security.accounts import secured
 from console import (HOSTILE, audit, check_quiet, confirm, console, ok, put, refused, see_links,
                      stored, three_nodes, url_of)
-from accounts import secured
-from api import put_all
 from harness import BUILD, MIB, TIMEOUT, basic, equal
+from routes.api import put_all
 from users_test import log_in
 
 NAME = HOSTILE.replace("/", "")

@@ -2,11 +2,11 @@
 
 Method: logs in as root and as the user app, who may read and write the keys below app/.
 """
-from console import SETTINGS, audit, console, ok, put, see_links, stored, url_of
-from accounts import secured
+from cluster.security.accounts import secured
 from cluster_test import check_snapshot_download
+from console import SETTINGS, audit, console, ok, put, see_links, stored, url_of
 from harness import equal
-from pki import Pki
+from harness.pki import Pki
 
 STORED = "return [localStorage.length, sessionStorage.length, document.cookie]"
 

@@ -18,7 +18,7 @@ import threading
 
 from accounts import FAST_HASH
 from harness import BUILD, MIB, TIMEOUT, Cluster, Program, equal, wait_for
-from pki import Certificate, Pki, write
+from harness.pki import Certificate, Pki, write
 
 PROTOCOLS = ("http", "grpc")
 CLEAN = {name: value for name, value in os.environ.items() if not name.startswith("KVSTORE_")}

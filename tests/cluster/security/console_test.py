@@ -10,9 +10,8 @@ import tempfile
 from pathlib import Path
 
 from guarded import guarded
-from harness import MIB, TIMEOUT, Cluster, equal
-from pki import Pki
-from protocol import ROOT
+from harness import MIB, ROOT, TIMEOUT, Cluster, equal
+from harness.pki import Pki
 
 UI = ROOT / "plugins/api-http/ui"
 MEDIA_TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css",

@@ -9,7 +9,7 @@ from functools import partial
 from accounts import (APP, FAST_HASH, ROOT, Client, Load, add_app, add_root, login, ok, outcome,
                       secured, send, service_key, set_state, watch)
 from harness import TIMEOUT, Cluster, equal, wait_for
-from pki import Pki
+from harness.pki import Pki
 from tokens_test import restore
 
 STALE = "/kv/app/a?consistency=stale&timeout=200ms"

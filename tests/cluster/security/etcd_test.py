@@ -12,7 +12,7 @@ import grpc
 from accounts import Load
 from guarded import ROOT_PASSWORD, call, guarded, may, succeed
 from harness import TIMEOUT, Cluster, Etcd, Stream, basic, equal, fails, prefix, wait_for
-from pki import Pki
+from harness.pki import Pki
 
 READ, WRITE, READWRITE = range(3)
 LOGIN_ROOT = (None, "Authenticate", {"name": "root", "password": "r"})

@@ -12,7 +12,7 @@ from pathlib import Path
 from accounts import FAST_HASH, ok
 from client_test import Client, client_of
 from harness import TIMEOUT, Cluster, basic, equal
-from pki import write
+from harness.pki import write
 
 BOM = "\ufeff"
 

@@ -7,7 +7,7 @@ import shutil
 
 from guarded import succeed
 from harness import Cluster, wait_for
-from pki import Pki
+from harness.pki import Pki
 
 RESERVE_MAX = 1 << 40
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from accounts import FAST_HASH, ok
 from client_test import CLEAN, client_of
 from harness import BUILD, TIMEOUT, Cluster, equal
-from pki import write
+from harness.pki import write
 
 
 class Shell:

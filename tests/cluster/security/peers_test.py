@@ -13,7 +13,7 @@ import struct
 
 from capture import Capture
 from harness import MIB, TIMEOUT, Cluster, equal, tls_context, wait_for
-from pki import CLIENT, SERVER, Pki, write
+from harness.pki import CLIENT, SERVER, Pki, write
 
 FAST = {"transport.options": {"backoff_max_ms": 100}}
 REFUSED = 'kvstore_peer_handshakes_refused_total{reason="%s"}'

@@ -9,7 +9,7 @@ import subprocess
 
 from accounts import add_app, ok, secured, service_key
 from harness import BUILD, MIB, TIMEOUT, Cluster, Program, equal, free_port, tls_context
-from pki import Pki
+from harness.pki import Pki
 
 PLUGIN = BUILD / "tests/plugins/api-redis.so"
 WRONGPASS = "WRONGPASS invalid username-password pair or user is disabled."

@@ -13,7 +13,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import rsa
 
 from harness import BUILD, TIMEOUT, Cluster, equal, prefix, wait_for
-from pki import Certificate, Pki, read_certificate, write
+from harness.pki import Certificate, Pki, read_certificate, write
 
 SETTINGS = {"transport.options": {"backoff_max_ms": 100}, "tls.reload_ms": 3_600_000}
 RELOADS = 'kvstore_tls_reloads_total{result="%s"}'

@@ -19,7 +19,7 @@ from google.protobuf import json_format
 import access_table as table
 from guarded import ACCESS, CAPABILITIES, ROOT_PASSWORD, guarded, may, succeed
 from harness import Cluster, Receiver, equal, pb, wait_for
-from protocol import ROOT, methods
+from harness.protocol import ROOT, methods
 
 UNAUTHENTICATED, DENIED = "unauthenticated", "denied"
 EVERYTHING = frozenset([*ACCESS, *CAPABILITIES, "read-all"])

@@ -12,8 +12,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from harness import BUILD, TIMEOUT, Program, equal, free_port, tls_context
-from protocol import ROOT
+from harness import BUILD, ROOT, TIMEOUT, Program, equal, free_port, tls_context
 
 NODES = 2
 

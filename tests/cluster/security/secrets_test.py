@@ -14,7 +14,7 @@ import grpc
 
 from at_rest import SECRET_OPTION, Key, files, run
 from harness import SANITIZED, Cluster, basic, equal, spawn
-from pki import Pki, write
+from harness.pki import Pki, write
 
 
 def new_secret():

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from guarded import call, guarded, succeed
 from harness import equal
-from pki import Pki, write
+from harness.pki import Pki, write
 
 
 def ticket_of(client):

@@ -11,7 +11,7 @@ import warnings
 import grpc
 
 from harness import Stream, equal, wait_for
-from pki import Certificate, Pki, read_certificate, write
+from harness.pki import Certificate, Pki, read_certificate, write
 from tls_client import (TLS_1_2, TLS_1_3, alert, connect, context_for, ports, probe, read_to_end,
                         tls_node)
 

@@ -4,7 +4,7 @@ import socket
 import ssl
 
 from harness import TIMEOUT, Cluster, equal, tls_context
-from pki import Pki
+from harness.pki import Pki
 
 TLS_1_2, TLS_1_3 = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
 PROBE = b"GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n"

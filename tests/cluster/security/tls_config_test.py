@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 
 from harness import BUILD, TIMEOUT, equal, free_port
-from pki import SERVER, Pki, write
+from harness.pki import SERVER, Pki, write
 
 
 def run(settings, *flags, **environment):

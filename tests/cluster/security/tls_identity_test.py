@@ -11,7 +11,7 @@ import grpc
 
 from accounts import APP, APP_PERMISSION, FAST_HASH
 from harness import Cluster, equal
-from pki import Pki
+from harness.pki import Pki
 from tls_client import TLS_1_2, TLS_1_3, connect, context_for, probe, read_to_end
 
 STATUSES = {"OK": 200, "PERMISSION_DENIED": 403, "INVALID_ARGUMENT": 401}

@@ -12,7 +12,7 @@ import subprocess
 import threading
 
 from harness import MIB, SANITIZED, TIMEOUT, Stream, equal, wait_for
-from pki import Certificate, write
+from harness.pki import Certificate, write
 from tls_client import (PROBE, alert, connect, context_for, ports, probe,
                         read_to_end, tcp, tls_node)
 

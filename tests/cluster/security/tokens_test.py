@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from accounts import (APP, FAST_HASH, ROOT, Client, add_app, add_root, login, ok, outcome, secured,
                       send, service_key, set_state, watch)
 from harness import BUILD, MIB, Cluster, basic, equal, wait_for
-from pki import Pki
+from harness.pki import Pki
 
 PUT = ("PUT", "/kv/app/a", b"1")
 

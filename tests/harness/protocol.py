@@ -1,12 +1,13 @@
 """Message classes and stubs for everything in proto/, built with protoc on import."""
 import subprocess
 import types
-from pathlib import Path
 
 import grpc
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
-ROOT = Path(__file__).resolve().parents[2]
+from .environment import ROOT
+
+REQUIRE_LEADER = [("hasleader", "true")]
 
 # python3-etcd3 registers the same names in the default pool.
 _pool = descriptor_pool.DescriptorPool()
@@ -34,6 +35,14 @@ def messages(*packages):
         for enum in file.enum_types_by_name.values():
             names |= {value.name: value.number for value in enum.values}
     return types.SimpleNamespace(**names)
+
+
+pb = messages("etcdserverpb", "mvccpb", "v3lockpb", "v3electionpb")
+
+
+def prefix(key):
+    """Returns the fields that select all keys with a prefix."""
+    return {"key": key, "range_end": key[:-1] + bytes([key[-1] + 1])}
 
 
 def methods():

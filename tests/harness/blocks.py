@@ -2,9 +2,8 @@
 import dataclasses
 import re
 import textwrap
-from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from .environment import ROOT
 
 _BLOCK = re.compile(r"^ *```(?P<fence>[^\n]*)\n(?P<code>.*?)^ *```$"
                     r"|^ *<!-- (?P<kind>run|output)\b(?P<hidden>.*?)-->", re.M | re.S)
