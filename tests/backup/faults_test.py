@@ -10,8 +10,6 @@ import os
 import random
 import shutil
 import signal
-import socket
-import socketserver
 import threading
 import time
 from pathlib import Path
@@ -19,6 +17,7 @@ from pathlib import Path
 from agent import CALM, Agent, call, client, put, read_change_file, with_small_disks
 from checks import check_complete, recorded, status
 from harness import MIB, Cluster, equal
+from harness.relay import Relay
 
 # The operations of the agent on a local folder.  Each one first runs the file "hook" and $HOOK.
 RCLONE = """#!/bin/bash
@@ -89,24 +88,13 @@ def writing(node):
 @contextlib.contextmanager
 def slow_link(node, bytes_per_second):
     """Yields an address of the node's HTTP API at which each response is throttled."""
-    def copy(source, target, pause):
-        with contextlib.suppress(OSError):
-            while piece := source.recv(65536):
-                target.sendall(piece)
-                time.sleep(len(piece) * pause)
-        with contextlib.suppress(OSError):
-            target.shutdown(socket.SHUT_RDWR)
+    def throttle(pieces):
+        for piece in pieces:
+            yield piece
+            time.sleep(len(piece) / bytes_per_second)
 
-    def relay(near, *_):
-        with socket.create_connection(("127.0.0.1", node.http_port)) as far:
-            threading.Thread(target=copy, args=[near, far, 0], daemon=True).start()
-            copy(far, near, 1 / bytes_per_second)
-
-    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), relay) as server:
-        server.daemon_threads = True
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        yield "%s:%d" % server.server_address
-        server.shutdown()
+    with Relay(node.http_port, lambda link: link.forward(responses=throttle)) as relay:
+        yield relay.address
 
 
 def release_key(node):

@@ -3,14 +3,13 @@
 Method: a proxy kills `mirror switch` before or after each of its steps, while clients use both clusters.
 """
 import contextlib
-import http.server
 import itertools
 import json
 import subprocess
-import threading
 import time
 
 from harness import TIMEOUT, Cluster, equal, wait_for
+from harness.relay import Relay
 from mirrors import (Mirror, as_root, await_copy, await_equal, client, command, copy_once, keys, mirror, ok, put,
                      refusal, request, status, turn_auth_on, value_of)
 from workload import Workload, in_background
@@ -19,22 +18,17 @@ from workload import Workload, in_background
 @contextlib.contextmanager
 def proxy(node, on_request):
     """Yields its address.  Drops a request if `on_request(verb, "before" or "after")` returns true."""
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def relay(self):
-            verb = self.path.partition("?")[0].rpartition("/")[2]
-            body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-            if on_request(verb, "before"):
-                return
-            code, text = node.http(self.command, self.path, body or None, {"Content-Type": "application/json"})
-            if not on_request(verb, "after"):
-                self.wfile.write(b"HTTP/1.1 %d X\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s"
-                                 % (code, len(text), text))
-        do_GET = do_POST = relay
+    def serve(link):
+        head, body = link.read_request()
+        verb = head.split()[1].decode().partition("?")[0].rpartition("/")[2]
+        if on_request(verb, "before"):
+            return
+        response = b"".join(link.exchange(head, body))
+        if not on_request(verb, "after"):
+            link.client.sendall(response)
 
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        threading.Thread(target=server.serve_forever, args=[0.02], daemon=True).start()
-        yield f"127.0.0.1:{server.server_port}"
-        server.shutdown()
+    with Relay(node.http_port, serve) as relay:
+        yield relay.address
 
 
 def crash_a_switch(source, target, point):

@@ -19,6 +19,7 @@ import threading
 from accounts import FAST_HASH
 from harness import BUILD, MIB, TIMEOUT, Cluster, Program, equal, wait_for
 from harness.pki import Certificate, Pki, write
+from harness.relay import Relay
 
 PROTOCOLS = ("http", "grpc")
 CLEAN = {name: value for name, value in os.environ.items() if not name.startswith("KVSTORE_")}
@@ -58,32 +59,6 @@ def port_of(node, protocol):
 def client_of(node, protocol, *flags, port=None, **environment):
     return Client(f"127.0.0.1:{port or port_of(node, protocol)}", "--protocol", protocol, *flags,
                   **environment)
-
-
-class Relay:
-    """Forwards TCP connections to a local port."""
-
-    def __init__(self, target):
-        self._listener, self._target = socket.create_server(("127.0.0.1", 0)), target
-        self.port, self.accepted = self._listener.getsockname()[1], []
-        threading.Thread(target=self._accept, daemon=True).start()
-
-    def _accept(self):
-        while True:
-            self.accepted.append(self._listener.accept()[0])
-            threading.Thread(target=self._forward, args=[self.accepted[-1]], daemon=True).start()
-
-    def _forward(self, client):
-        with contextlib.suppress(OSError), client, \
-                socket.create_connection(("127.0.0.1", self._target)) as server:
-            for side in (client, server):
-                side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            while data := (source := select.select([client, server], [], [])[0][0]).recv(MIB):
-                (server if source is client else client).sendall(data)
-
-    def cut(self):
-        with contextlib.suppress(OSError):
-            self.accepted[-1].shutdown(socket.SHUT_RDWR)
 
 
 def fake_server(respond, tls_dir=None):
