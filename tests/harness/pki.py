@@ -18,6 +18,10 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 SERVER, CLIENT = ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH
 _PEM = serialization.Encoding.PEM
+_CA_USAGE = x509.KeyUsage(
+    key_cert_sign=True, crl_sign=True, digital_signature=True, content_commitment=False,
+    key_encipherment=False, data_encipherment=False, key_agreement=False, encipher_only=False,
+    decipher_only=False)
 _numbers = itertools.count(1)
 
 
@@ -30,7 +34,7 @@ def write(path, content, mode=0o644):
 
 
 def _in_days(days):
-    return datetime.datetime.utcnow() + datetime.timedelta(days=days)
+    return datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=days)
 
 
 def _alternative_name(text):
@@ -58,8 +62,15 @@ class Certificate:
             signer.subject, self.subject, self.key.public_key(), x509.random_serial_number(),
             _in_days(min(days, 0) - age), _in_days(days))
         builder = builder.add_extension(x509.BasicConstraints(not usages, None), True)
+        # Python 3.13 verifies strictly: it requires the key identifiers, and the key usage of a CA.
+        builder = builder.add_extension(
+            x509.SubjectKeyIdentifier.from_public_key(self.key.public_key()), False)
+        builder = builder.add_extension(
+            x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.key.public_key()), False)
         if usages:
             builder = builder.add_extension(x509.ExtendedKeyUsage(list(usages)), False)
+        else:
+            builder = builder.add_extension(_CA_USAGE, True)
         if names:
             builder = builder.add_extension(
                 x509.SubjectAlternativeName([*map(_alternative_name, names)]), False)
