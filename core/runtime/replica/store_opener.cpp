@@ -3,6 +3,8 @@
 #include <type_traits>
 #include <utility>
 
+#include <unistd.h>
+
 #include "base/log.hpp"
 #include "plugin/state_features.hpp"
 #include "runtime/auth/auth_startup.hpp"
@@ -55,13 +57,20 @@ Status store_failed(const ServerOptions& options, const char* role, const Plugin
 
 Status StoreOpener::claim(const ServerOptions& options, bool is_fresh, bool restores) {
   const std::string& dir = options.data_dir;
-  Status s = claim_store<kvs_log_api>(dir + "/log", options.log, is_fresh, &log_dir_);
-  if (!s.ok()) return store_failed(options, "log", options.log, s);
-  s = claim_store<kvs_state_api>(dir + "/state", options.state, is_fresh, &state_dir_);
-  if (!s.ok()) return store_failed(options, "state", options.state, s);
-  if (!is_fresh || restores) return Status();
   // The mark tells the stores of an interrupted first start from those that lost their node.json.
-  if (is_marked_catching_up(dir)) return Status();
+  const bool must_be_new = is_fresh && !restores && !is_marked_catching_up(dir);
+  const auto failed = [&](const char* role, const PluginUse& plugin, const Status& status) {
+    // node.json names the engines, so without it the store may not be that of the chosen plugin.
+    const std::string marker = dir + "/" + role + "/" KVS_STORAGE_MARKER;
+    if (must_be_new && status.code() == Code::kIncompatible && ::access(marker.c_str(), F_OK) == 0)
+      return lacks_identity(dir);
+    return store_failed(options, role, plugin, status);
+  };
+  Status s = claim_store<kvs_log_api>(dir + "/log", options.log, is_fresh, &log_dir_);
+  if (!s.ok()) return failed("log", options.log, s);
+  s = claim_store<kvs_state_api>(dir + "/state", options.state, is_fresh, &state_dir_);
+  if (!s.ok()) return failed("state", options.state, s);
+  if (!must_be_new) return Status();
   return log_dir_.is_new() && state_dir_.is_new() ? mark_catching_up(dir) : lacks_identity(dir);
 }
 
