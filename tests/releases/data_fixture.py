@@ -30,14 +30,49 @@ def run(*command, code=0):
     return done.stderr if code else done.stdout
 
 
+class Fields(dict):
+    """An object of expected.json.  It records which of its fields have been read."""
+
+    def __init__(self, fields):
+        super().__init__(fields)
+        self.read = set()
+
+    def __getitem__(self, name):
+        self.read.add(name)
+        return super().__getitem__(name)
+
+    def get(self, name, default=None):
+        return self[name] if name in self else default
+
+    def once(self, name):
+        """Like get(), for a state that its check ends.  Later calls return None."""
+        return None if name in self.read else self.get(name)
+
+
+def unread_fields(document):
+    """Yields the fields that no check has read.  An object with no read field was used whole."""
+    if isinstance(document, Fields):
+        yield from document.keys() - document.read if document.read else ()
+        document = list(document.values())
+    if isinstance(document, list):
+        for item in document:
+            yield from unread_fields(item)
+
+
 class FixtureNode(Node):
+    NAME_FLAG = "--node-id"
+    api = "/api/v1"  # replaces that prefix in the paths of requests
+
     def __init__(self, arguments):
         self.arguments = arguments
-        super().__init__(arguments[arguments.index("--node-id") + 1], Path.cwd(), [], {}, None)
+        super().__init__(arguments[arguments.index(self.NAME_FLAG) + 1], Path.cwd(), [], {}, None)
 
     def command(self):
         return [SERVER, *self.arguments, "--bind-address", self.raft_address,
                 "--http-port", self.http_port, "--grpc-port", self.grpc_port, *self.flags]
+
+    def http(self, method, path, *rest, **named):
+        return super().http(method, path.replace("/api/v1", self.api, 1), *rest, **named)
 
     @contextlib.contextmanager
     def running(self):
@@ -54,6 +89,14 @@ class FixtureNode(Node):
                 self.wait_exit()
 
 
+class EtcdFixtureNode(FixtureNode):
+    NAME_FLAG = "--name"
+
+    def command(self):
+        return [BUILD / "bin/kvstore-etcd", *self.arguments, f"--http-address=127.0.0.1:{self.http_port}",
+                f"--listen-client-urls=http://{self.address}", f"--listen-peer-urls=http://{self.raft_address}"]
+
+
 @contextlib.contextmanager
 def unpacked(name):
     """Changes to a new folder with the fixture's files. Yields the content of expected.json."""
@@ -65,7 +108,7 @@ def unpacked(name):
             member.uname = member.gname = ""
         archive.extractall(folder)
     with contextlib.chdir(folder):
-        yield json.loads((FIXTURES / name / "expected.json").read_text())
+        yield json.loads((FIXTURES / name / "expected.json").read_text(), object_hook=Fields)
     shutil.rmtree(folder)
 
 
@@ -113,9 +156,13 @@ def contains(actual, expected):
     return actual == expected
 
 
-def check_auth(node, auth):
-    for path, document in auth["documents"].items():
+def check_documents(node, documents):
+    for path, document in documents.items():
         assert contains(ok(node, "GET", path), document), path
+
+
+def check_auth(node, auth):
+    check_documents(node, auth["documents"])
     for authorization, status in [(basic("app", auth["passwords"]["app"]), 200),
                                   ("Bearer " + auth["service_key_of_app"], 200),
                                   ("Bearer " + auth["revoked_service_key"], 401)]:
@@ -127,7 +174,7 @@ def check_retry(node, retry):
     if node.authorization:
         headers["Authorization"] = node.authorization
     with contextlib.closing(node.connect(node.http_port)) as connection:
-        connection.request(retry["method"], "/api/v1" + retry["path"], json.dumps(retry["body"]),
+        connection.request(retry["method"], node.api + retry["path"], json.dumps(retry["body"]),
                            headers)
         response = connection.getresponse()
         equal((response.status, response.getheader("Idempotency-Replayed")),
@@ -135,22 +182,27 @@ def check_retry(node, retry):
         assert contains(json.load(response), retry["response"]), retry
 
 
-def in_keyspace(node, name):
-    """Returns a copy of the node whose requests go to the keyspace."""
-    inside = node.using()
-    inside.http = lambda method, path, *rest: node.http(
-        method, path.replace("/api/v1/", f"/api/v1/keyspaces/{name}/", 1), *rest)
-    return inside
-
-
 def check_keyspaces(node, keyspaces):
     for name, expected in keyspaces.items():
-        inside = in_keyspace(node, name)
+        inside = node.using()
+        inside.api = f"/api/v1/keyspaces/{name}"
         wait_for(name, lambda inside=inside: inside.http("GET", "/api/v1/readyz")[0] == 200)
-        equal(read_keys(inside), expected["keys"])
+        check_contents(inside, expected)
     listed = {one["name"]: one for one in ok(node, "GET", "/keyspaces")["keyspaces"]}
     equal(listed.keys(), {"default", *keyspaces})
-    assert contains(listed, {name: one["document"] for name, one in keyspaces.items()}), listed
+    assert contains(listed, {name: one.get("document", {}) for name, one in keyspaces.items()}), listed
+
+
+def check_and_promote_standby(node, standby):
+    status = ok(node, "GET", "/mirror")
+    assert contains(status, standby), status
+    equal(call(node, "PUT", "/kv/app/name", "refused")[1]["error"]["code"], "standby")
+    ok(node, "POST", "/mirror/promote", {"version": status["version"], "promotion": "detach"})
+
+
+def check_etcd_call(node, etcd_call):
+    status, body = node.request("POST", "/v3" + etcd_call["path"], etcd_call["body"])
+    assert status == 200 and contains(json.loads(body), etcd_call["response"]), (etcd_call, body)
 
 
 def check_and_clear_alarms(node, alarms):
@@ -166,14 +218,18 @@ def check_contents(node, expected):
     if auth := expected.get("auth"):
         node.use(authorization=basic("root", auth["passwords"]["root"]))
         check_auth(node, auth)
-    if mirror := expected.pop("mirror", None):
-        assert contains(ok(node, "GET", "/mirror"), mirror)
-        ok(node, "POST", "/mirror/promote", {"version": mirror["version"], "promotion": "detach"})
-    if alarms := expected.pop("alarms", None):
+    if standby := expected.once("standby") or expected.once("mirror"):
+        check_and_promote_standby(node, standby)
+    if alarms := expected.once("alarms"):
         check_and_clear_alarms(node, alarms)
+    for etcd_call in expected.once("etcd_calls") or []:
+        check_etcd_call(node, etcd_call)
     equal(read_keys(node), expected["keys"])
+    check_documents(node, expected.get("documents", {}))
     status = node.status()
-    equal([member["node_id"] for member in status["members"]], expected["members"])
+    assert status["feature_level"] >= expected.get("feature_level", 0), status
+    if "members" in expected:
+        equal([member["node_id"] for member in status["members"]], expected["members"])
     if "cluster_id" in expected:
         equal(status["cluster_id"], expected["cluster_id"])
     for past in expected.get("history", []):
@@ -183,17 +239,17 @@ def check_contents(node, expected):
         equal(ok(node, "GET", "/kv", limit=1)["revision"], newest)
         equal(call(node, "GET", "/kv", revision=oldest - 1)[0], 410)
         equal(read_changes(node, oldest + 1, newest), expected["changes"])
-    if expected["kind"] != "backup":  # which also has the lease of its agent
+    if "leases" in expected and expected.get("kind") != "backup":  # which also has its agent's lease
         equal([lease["id"] for lease in ok(node, "GET", "/leases")["leases"]],
               [lease["id"] for lease in expected["leases"]])
-    for lease in expected["leases"]:
+    for lease in expected.get("leases", []):
         found = ok(node, "GET", f"/leases/{lease['id']}")
         equal((found["ttl_ms"], [bytes_of(key, "key").decode() for key in found["keys"]]),
               (lease["ttl_ms"], lease["keys"]))
         if "shared" in lease:
             other = node.using(authorization=basic("app", auth["passwords"]["app"]))
             equal(call(other, "POST", f"/leases/{lease['id']}/keepalive")[0], 200 if lease["shared"] else 403)
-    for retry in expected["retries"]:
+    for retry in expected.get("retries", []):
         check_retry(node, retry)
     for key, events in expected.get("origins", {}).items():
         assert contains(ok(node, "GET", "/history", key=key, keys_only="true")["events"], events), key
@@ -201,11 +257,23 @@ def check_contents(node, expected):
         check_keyspaces(node, expected["keyspaces"])
 
 
+def check_import(node, expected):
+    """Imported keys get new revisions."""
+    command = [CLIENT, "--server", f"127.0.0.1:{node.http_port}", "import"]
+    node.wait_ready()
+    for file in expected["refused"]:
+        run(*command, file, code=5)
+        equal(read_keys(node), [])
+    run(*command, expected["file"])
+    equal([{name: key[name] for name in key.keys() - {"create_revision", "mod_revision", "version"}}
+           for key in read_keys(node)], expected["keys"])
+
+
 def check_removed(node, removed):
     """A removed member stays out, even if it is added again."""
     with FixtureNode(removed["server_args"]).running() as other:
         call(node, "POST", "/cluster/nodes",
-             {"node_id": other.name, "address": other.raft_address})
+             {"node_id": removed["node_id"], "address": other.raft_address})
         wait_for("the refusal", lambda: "was removed from the cluster" in node.log() + other.log())
         equal({member["node_id"]: member["role"] for member in node.status()["members"]},
               {node.name: "voter", other.name: "pending"})

@@ -14,18 +14,22 @@ from pathlib import Path
 from data_fixture import (
     CLIENT,
     SERVER,
+    EtcdFixtureNode,
     FixtureNode,
     check_contents,
+    check_import,
     check_removed,
     check_writes,
     file_hashes,
     names,
     run,
     unpacked,
+    unread_fields,
 )
 from harness import TIMEOUT, equal, spawn, wait_for
 
 KILLS = 50
+NODES = {"kvstore-server": FixtureNode, "kvstore-etcd": EtcdFixtureNode}
 WRITING_CALLS = ("write,pwrite64,fsync,fdatasync,ftruncate,fallocate,rename,mkdir,unlink,unlinkat,"
                  "rmdir")
 
@@ -33,23 +37,39 @@ WRITING_CALLS = ("write,pwrite64,fsync,fdatasync,ftruncate,fallocate,rename,mkdi
 def prepared_node(expected):
     for arguments in expected.get("client_commands", []):
         run(CLIENT, *arguments)
-    return FixtureNode(expected["server_args"])
+    return NODES[expected.get("program", "kvstore-server")](expected["server_args"])
+
+
+def check_config(expected):
+    for file in expected["files"]:
+        run(SERVER, "--config", file, "--check-config")
+
+
+def check_export(expected):
+    with prepared_node(expected).running() as node:
+        check_import(node, expected)
+
+
+def check_store(expected):
+    node = prepared_node(expected)
+    with node.running():
+        check_contents(node, expected)
+    with node.running():
+        check_contents(node, expected)
+        check_writes(node, expected)
+        if "removed" in expected:
+            check_removed(node, expected["removed"])
 
 
 def check_fixture(name):
+    checks = {"config": check_config, "export": check_export, "data": check_store,
+              "snapshot": check_store, "backup": check_store}
     with unpacked(name) as expected:
-        if expected["kind"] == "config":
-            for file in expected["files"]:
-                run(SERVER, "--config", file, "--check-config")
-            return
-        node = prepared_node(expected)
-        with node.running():
-            check_contents(node, expected)
-        with node.running():
-            check_contents(node, expected)
-            check_writes(node, expected)
-            if "removed" in expected:
-                check_removed(node, expected["removed"])
+        equal(expected["release"], name.split("/")[0])
+        equal(expected.get("stopped") == "SIGKILL", name.endswith("-killed"))
+        checks[expected["kind"]](expected)
+        unchecked = sorted(unread_fields(expected))
+        assert not unchecked, f"no check reads these fields of expected.json: {unchecked}"
 
 
 def test_every_fixture_opens_whole():
