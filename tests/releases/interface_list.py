@@ -22,7 +22,7 @@ Entry = tuple[str, str]  # a subject such as "command kvstore-client put", and o
 Json = dict[str, Any]
 
 # The values of these labels depend on the run.
-VARYING_LABELS = {"peer", "node_id", "code", "error"}
+VARYING_LABELS = {"peer", "node_id", "code", "error", "From", "To"}
 
 # The OpenAPI document omits many fields.  These requests use or return them.  Each must be valid
 # in every release.
@@ -251,11 +251,12 @@ def http_cluster() -> Iterator[Entry]:
 
 
 def grpc_cluster() -> Iterator[Entry]:
-    """Lists gRPC, and the metrics of gRPC, of TLS and of the backup agent."""
-    with Cluster(2, pki=Pki()) as cluster:
+    """Lists gRPC, and the metrics of gRPC, of TLS, of etcd and of the backup agent."""
+    with Cluster(2, pki=Pki(), compatibility="etcd") as cluster:
         node, address = cluster.leader(), f"127.0.0.1:{free_port()}"
         node.kv.Put(key=b"k", value=b"v")
         yield from grpc_services(node)
+        wait_for("a round trip", lambda: node.metric("etcd_network_peer_round_trip_time_seconds_count"))
         yield from node_metrics(node)
 
         def agent_scrape() -> str:
@@ -272,7 +273,7 @@ def grpc_cluster() -> Iterator[Entry]:
 
 def list_interface() -> set[Entry]:
     entries = {*configuration(), *http_cluster()}
-    for program in "kvstore-server", "kvstore-client", "kvstore-plugin-check":
+    for program in "kvstore-server", "kvstore-client", "kvstore-etcd", "kvstore-plugin-check":
         if (BUILD / "bin" / program).exists():
             entries.update(commands(program))
     if (BUILD / "lib/kvstore/plugins/api-grpc.so").exists():

@@ -1,11 +1,10 @@
-"""Builds the latest release from the Git history, for old-programs and rolling-upgrade."""
+"""Builds the releases from the Git history, for old-programs and rolling-upgrade."""
 import subprocess
 import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-COMMIT = "13035e6c"
-SOURCE = ROOT / "build-releases" / COMMIT
+COMMITS = ["13035e6c", "ca00b476"]
 
 
 def run(*command, **arguments):
@@ -18,23 +17,28 @@ def run(*command, **arguments):
     return done.stdout
 
 
-def unpack():
-    found = subprocess.run(["git", "-C", ROOT, "cat-file", "-e", COMMIT], check=False)
+def source(commit):
+    """Returns the source tree, which is kept for later runs."""
+    folder = ROOT / "build-releases" / commit
+    if folder.exists():
+        return folder
+    found = subprocess.run(["git", "-C", ROOT, "cat-file", "-e", commit], check=False)
     if found.returncode != 0:
-        sys.exit(f"commit {COMMIT} is missing: use a clone with history (git fetch --unshallow)")
-    partial, archive = SOURCE.with_suffix(".partial"), SOURCE.with_suffix(".tar")
+        sys.exit(f"commit {commit} is missing: use a clone with history (git fetch --unshallow)")
+    partial, archive = folder.with_suffix(".partial"), folder.with_suffix(".tar")
     partial.mkdir(parents=True, exist_ok=True)
-    run("git", "-C", ROOT, "archive", "--output", archive, COMMIT)
+    run("git", "-C", ROOT, "archive", "--output", archive, commit)
     run("tar", "-xf", archive, "-C", partial)
     archive.unlink()
-    partial.rename(SOURCE)
+    return partial.rename(folder)
 
 
-def build(*targets):
-    """Returns the build directory, which is kept for later runs."""
-    if not SOURCE.exists():
-        unpack()
-    print(f"building {', '.join(targets)} of {COMMIT} in {SOURCE}", flush=True)
-    run("cmake", "--preset", "release", cwd=SOURCE)
-    run("cmake", "--build", SOURCE / "build", "--target", *targets)
-    return SOURCE / "build"
+def build(commit, *targets, optimised=True):
+    """Returns the build directory."""
+    folder = source(commit) / ("build" if optimised else "build-unoptimised")
+    print(f"building {', '.join(targets)} of {commit} in {folder}", flush=True)
+    # The releases treat warnings as errors, and a newer compiler has new warnings.
+    run("cmake", "--preset", "release", "-B", folder, "-DCMAKE_C_FLAGS=-w", "-DCMAKE_CXX_FLAGS=-w",
+        *([] if optimised else ["-DCMAKE_BUILD_TYPE=None"]), cwd=source(commit))
+    run("cmake", "--build", folder, "--target", *targets)
+    return folder
