@@ -68,5 +68,5 @@ class Cli:
 
 @contextlib.contextmanager
 def server(protocol="http", settings=None):
-    with Cluster(compatibility=None, settings=settings) as cluster:
+    with Cluster(settings=settings) as cluster:
         yield Cli(cluster, protocol)

@@ -67,7 +67,7 @@ def test_deleted_leader_key():
 
 
 def test_release_past_a_silent_server():
-    with Cluster(3, compatibility=None) as cluster:
+    with Cluster(3) as cluster:
         cli = Cli(cluster, "http")
         silent, cli.node = cluster.followers()
         command = cli.command("elect e one --ttl 1h")

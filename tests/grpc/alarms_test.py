@@ -27,7 +27,7 @@ def fill(node, key=None):
 
 
 def test_the_quota_counts_keys_and_history():
-    with Cluster(3, settings={"limits.quota_bytes": QUOTA}) as cluster:
+    with Cluster(3, settings={"limits.quota_bytes": QUOTA}, compatibility="etcd") as cluster:
         node = cluster.followers()[0]
         for key in (None, b"k/same"):
             fill(node, key)
@@ -51,7 +51,7 @@ def test_the_quota_counts_keys_and_history():
 
 
 def test_a_watch_sees_the_delete_that_makes_room():
-    with Cluster(settings={"limits.quota_bytes": QUOTA}) as cluster:
+    with Cluster(settings={"limits.quota_bytes": QUOTA}, compatibility="etcd") as cluster:
         node = cluster[0]
         with fails(*NO_SPACE):
             for page in range(100):
@@ -66,7 +66,7 @@ def test_a_watch_sees_the_delete_that_makes_room():
 
 
 def test_frequent_compactions_do_not_suspend_the_quota():
-    with Cluster(settings={"limits.quota_bytes": QUOTA}) as cluster, fails(*NO_SPACE):
+    with Cluster(settings={"limits.quota_bytes": QUOTA}, compatibility="etcd") as cluster, fails(*NO_SPACE):
         for revision in range(2, 40):
             cluster[0].kv.Put(key=b"k", value=bytes(MIB))
             cluster[0].kv.Compact(revision=revision)
@@ -76,7 +76,7 @@ def test_frequent_compactions_do_not_suspend_the_quota():
 
 
 def test_a_new_quota_counts_the_existing_data():
-    with Cluster() as cluster:
+    with Cluster(compatibility="etcd") as cluster:
         node = cluster[0]
         for i in range(20):
             node.kv.Put(key=b"%d" % i, value=bytes(MIB))

@@ -219,15 +219,15 @@ def compare(node, seed):
 
 
 def test_leveldb():
-    with Cluster(engine="leveldb") as cluster:
+    with Cluster(engine="leveldb", compatibility="etcd") as cluster:
         compare(cluster[0], SEED or 1)
 
 
 def test_sqlite():
-    with Cluster(engine="sqlite") as cluster:
+    with Cluster(engine="sqlite", compatibility="etcd") as cluster:
         compare(cluster[0], SEED or 2)
 
 
 def test_through_a_follower():
-    with Cluster(3) as cluster:
+    with Cluster(3, compatibility="etcd") as cluster:
         compare(cluster.followers()[0], SEED or 3)

@@ -37,7 +37,7 @@ def error_of(call):
 
 
 def test_request_size():
-    with Cluster() as (node,):
+    with Cluster(compatibility="etcd") as (node,):
         largest = pb.PutRequest(key=b"k", value=bytes(3 * MIB // 2 - 7))
         equal(largest.ByteSize(), 3 * MIB // 2)
         node.kv.Put(largest)

@@ -195,7 +195,7 @@ def test_auth_needs_tls_if_the_raft_port_is_open_to_others():
 
 
 def test_the_port_for_probes():
-    port, cluster = free_port(), Cluster(2, compatibility=None)
+    port, cluster = free_port(), Cluster(2)
     cluster[0].flags += ["--metrics-address", f"127.0.0.1:{port}"]
     with cluster:
         equal(get(port, "/livez?verbose=1"), (200, "[+]serializable_read ok\nok\n"))
@@ -214,7 +214,7 @@ def test_the_metrics_of_etcd_follow_their_causes():
         return node.metric(f'grpc_server_{kind}{{api="grpc",{labels}')
     def reaches(series, least):
         wait_for(series, lambda: (node.metric(series) or 0) >= least)
-    with Cluster(2, settings={"limits.quota_bytes": 2 << 30}) as cluster:
+    with Cluster(2, settings={"limits.quota_bytes": 2 << 30}, compatibility="etcd") as cluster:
         node, other = cluster.leader(), cluster.followers()[0]
         for i in range(10):
             node.kv.Put(key=b"%d" % i, value=bytes(1000))

@@ -47,7 +47,7 @@ class Cluster(_Fixture, Endpoints):
     and requests use TLS.  `tls` and `authorization` identify the client, see Server.use().
     """
 
-    def __init__(self, size=1, *, engine=None, options=None, settings=None, compatibility="etcd",
+    def __init__(self, size=1, *, engine=None, options=None, settings=None, compatibility=None,
                  pki=None, tls=None, authorization=None):
         self.pki, self.tls, self.authorization = pki, tls or (pki and pki.client()), authorization
         self.dir = Path(tempfile.mkdtemp(prefix="kvs-grpc."))

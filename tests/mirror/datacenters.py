@@ -53,7 +53,7 @@ class Datacenter:
 
     def cluster(self, size, **arguments):
         """The harness reaches its HTTP API directly, whatever the link does."""
-        cluster = Cluster(size, options={"max_connections": 1000}, compatibility=None, **arguments)
+        cluster = Cluster(size, options={"max_connections": 1000}, **arguments)
         cluster.host = self.host
         for node in cluster.nodes:
             node.settings["apis"] = [

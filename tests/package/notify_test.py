@@ -128,8 +128,8 @@ def test_reload_applies_history_and_membership():
     with tempfile.NamedTemporaryFile("w") as file:
         config = Path(file.name)
         config.write_text("{}")
-        cluster = Cluster(compatibility=None, settings={"raft.disk_stall_ms": 60_000,
-                                                        "limits.request_timeout_ms": 60_000})
+        cluster = Cluster(settings={"raft.disk_stall_ms": 60_000,
+                                    "limits.request_timeout_ms": 60_000})
         node = cluster[0]
         node.flags += ["--config", config]
         with cluster:

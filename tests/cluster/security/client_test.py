@@ -403,7 +403,7 @@ def test_a_password_hash_is_imported():
 
 
 def test_auth_on_needs_force_without_tls_between_nodes():
-    with Cluster(2, settings=FAST_HASH, compatibility=None) as cluster:
+    with Cluster(2, settings=FAST_HASH) as cluster:
         anonymous = client_of(cluster.leader(), "http")
         root = client_of(cluster.leader(), "http", "--user", "root", KVSTORE_PASSWORD="secret")
         anonymous("role add root")

@@ -12,8 +12,8 @@ from guarded import call, guarded, may, succeed
 from harness import equal
 
 
-def test_a_lease_lists_only_readable_keys():
-    with guarded() as node:
+def test_a_lease_lists_only_readable_keys(compatibility=None):
+    with guarded(compatibility=compatibility) as node:
         owner = node.user(may("write", all=True), may("read", prefix="own/"))
         lease = owner.lease.LeaseGrant(TTL=3600).ID
         # The first page has only hidden keys.
@@ -24,6 +24,10 @@ def test_a_lease_lists_only_readable_keys():
         equal(succeed(owner, "GET", f"/leases/{lease}")["keys"], [{"key": "own/a"}])
         equal(list(owner.lease.LeaseTimeToLive(ID=lease, keys=True).keys), [b"own/a"])
         equal(list(node.root.lease.LeaseTimeToLive(ID=lease, keys=True).keys), sorted(keys))
+
+
+def test_a_shared_lease_lists_only_readable_keys():
+    test_a_lease_lists_only_readable_keys("etcd")
 
 
 def test_a_quota_error_does_not_depend_on_the_usage():

@@ -56,7 +56,7 @@ def test_from_no_users_to_on_under_load():
 
 
 def test_conditions_for_turning_auth_on():
-    with Cluster(3, settings=FAST_HASH, authorization=ROOT, compatibility=None) as cluster:
+    with Cluster(3, settings=FAST_HASH, authorization=ROOT) as cluster:
         node, other = cluster.leader(), cluster.followers()[0]
 
         def problem(force=True):

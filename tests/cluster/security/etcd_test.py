@@ -161,7 +161,7 @@ def test_etcdctl():
 
 
 def test_enable_needs_tls_between_nodes():
-    with Cluster(settings={"auth.hash_cost": 1}, compatibility=None) as cluster:
+    with Cluster(settings={"auth.hash_cost": 1}) as cluster:
         node = cluster[0]
         # etcd grants this role even if it does not exist.
         node.auth.UserAdd(name="root", password="r")

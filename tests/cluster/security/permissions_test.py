@@ -152,7 +152,7 @@ def test_reads_need_only_their_range():
 
 
 def test_another_users_lease():
-    with guarded(compatibility=None) as node:
+    with guarded() as node:
         owner, other = (node.user(may("read", "write", all=True)) for _ in range(2))
         lease = owner.lease.LeaseGrant(TTL=3600).ID
         owner.kv.Put(key=b"a", lease=lease)

@@ -161,8 +161,7 @@ def check_nothing_disclosed(name, response):
 
 @contextlib.contextmanager
 def scene():
-    # The table has the rules for leases that are not shared.
-    with guarded(settings={"raft.election_timeout_ms": 3000}, options={"etcd_rules": False}) as node:
+    with guarded(settings={"raft.election_timeout_ms": 3000}) as node:
         yield Scene(node)
 
 
