@@ -158,5 +158,20 @@ TEST_CASE_FIXTURE(PartFixture, "DiskReserve: the replicas of a node share it") {
   CHECK(uncommitted() == 1);
 }
 
+// Forwarded writes are proposed one at a time, and many of them can arrive before the next flush.
+TEST_CASE_FIXTURE(PartFixture,
+                  "DiskReserve: the backlog includes the writes since the last flush") {
+  reserve.share_among(8);
+  lead();
+  const std::string value(1 << 20, 'x');
+  kv::Txn txn;
+  kv::Op& op = txn.then_ops.emplace_back();
+  op.kind = kv::Op::Kind::kPut;
+  op.range.key = "k";
+  op.value = value;
+  for (int i = 0; i < 20; ++i) proposer.propose(proposal(txn));
+  CHECK(uncommitted() == reserve.backlog_bytes_max() / value.size());
+}
+
 }  // namespace
 }  // namespace kvstore::node::requests_test

@@ -228,10 +228,16 @@ bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<Propo
 void DiskReserve::throttle_backlog(std::vector<ProposalPtr>* proposals,
                                    std::vector<ProposalPtr>* deferred) const {
   if (ctx_.options().disk_reserve_bytes == 0 || !ctx_.leads()) return;
+  const auto is_large = [](const ProposalPtr& p) { return p->command.size() > kSmallCommandBytes; };
+  if (std::ranges::none_of(*proposals, is_large)) return;
+  // The count lacks the entries since the last flush, such as a burst of forwarded writes.
   uint64_t backlog = unapplied_bytes_;
+  for (const raft::LogWrite& write : ctx_.output().log_writes) {
+    for (const raft::Entry& entry : write.entries) backlog += entry_bytes(entry);
+  }
   std::erase_if(*proposals, [&](ProposalPtr& proposal) {
     const uint64_t bytes = proposal->command.size();
-    const bool waits = bytes > kSmallCommandBytes && backlog >= backlog_bytes_max();
+    const bool waits = is_large(proposal) && backlog >= backlog_bytes_max();
     if (waits) {
       deferred->push_back(std::move(proposal));
     } else {
