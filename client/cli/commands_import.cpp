@@ -1,4 +1,5 @@
 // The import command, which loads an export from kvstore, Consul or etcd.
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
 #include <fstream>
@@ -12,6 +13,7 @@
 #include "progress.hpp"
 #include "spool.hpp"
 #include "value_io.hpp"
+#include "wire/backup_status.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -35,11 +37,29 @@ uint64_t body_bytes(const ImportEntry& entry) {
   return (entry.key.size() + entry.value.size()) * 4 / 3 + kFieldBytes;
 }
 
+// Sorted hashes of keys, which need less memory than the keys.
+using KeyHashes = std::vector<size_t>;
+constexpr std::hash<std::string> kKeyHash;
+
+// The status key of a backup agent does not count.
+client::Result<bool> has_other_keys(client::Client& client, const KeyHashes& known) {
+  bool found = false;
+  const client::ListOptions all{.prefix = "", .limit = 0, .keys_only = true, .read = {}};
+  const auto listed = client.list(all, [&](const client::Item& item) {
+    found = !item.key.starts_with(wire::kBackupStatusPrefix) &&
+            !std::ranges::binary_search(known, kKeyHash(item.key));
+    return !found;
+  });
+  if (!listed && !found) return listed.error();
+  return found;
+}
+
 // Writes entries in order, in batches.  In a dry run, it only checks which keys exist.
 class ImportWriter {
  public:
   ImportWriter(const Options& options, client::Client& client, Io& io)
       : client_(client),
+        err_(io.err),
         keep_existing_(options.keep_existing),
         dry_run_(options.dry_run),
         preview_(options.format == Format::kTable ? &io.out : nullptr) {}
@@ -77,24 +97,27 @@ class ImportWriter {
     return true;
   }
 
-  // Raises the cluster's revision to `target`, unless it is already above `used`.  If `warnings` is
-  // given, a missing permission is only reported there.
-  bool raise_revision(uint64_t used, uint64_t target, std::ostream* warnings = nullptr) {
+  // Raises the cluster's revision to `target`, unless it is already above `used`.  If `replaced` is
+  // given, it only warns if the store has any other key, or if a permission is missing.
+  bool raise_revision(uint64_t used, uint64_t target, const KeyHashes* replaced = nullptr) {
     const auto status = client_.status();
     if (!status) return fail_with(status.error());
     if (status->revision > used) return true;
-    const auto raised = dry_run_ ? client::CompactResult() : client_.bump_revision(target);
+    const auto has_others = replaced != nullptr ? has_other_keys(client_, *replaced) : false;
+    if (has_others && *has_others) {
+      const std::string option = "--revision " + std::to_string(target);
+      return warn_unraised("the store has other keys; to discard their history, pass " + option);
+    }
+    client::Result<client::CompactResult> raised = client::CompactResult();
+    if (!has_others) raised = has_others.error();
+    if (raised && !dry_run_) raised = client_.bump_revision(target);
     if (raised) {
       raised_ = target;
       return true;
     }
     client::Error error = raised.error();
-    if (warnings != nullptr && error.kind == client::ErrorKind::kPermissionDenied) {
-      *warnings << "The revision was not raised, so keys may get revisions that clients remember "
-                   "from etcd: "
-                << escape(error.message) << '\n';
-      return true;
-    }
+    if (replaced != nullptr && error.kind == client::ErrorKind::kPermissionDenied)
+      return warn_unraised(error.message);
     error.message = "cannot raise the revision to " + std::to_string(target) + ": " +
                     error.message + "; to import without raising it, pass --revision 1";
     return fail_with(std::move(error));
@@ -143,6 +166,13 @@ class ImportWriter {
     return true;
   }
 
+  bool warn_unraised(const std::string& reason) {
+    err_ << "The revision was not raised, so keys may get revisions that clients remember from "
+            "etcd: "
+         << escape(reason) << '\n';
+    return true;
+  }
+
   bool fail_with(client::Error error) {
     error.request = {};  // the user retries the import, not a single request
     error_ = std::move(error);
@@ -150,6 +180,7 @@ class ImportWriter {
   }
 
   client::Client& client_;
+  std::ostream& err_;
   const bool keep_existing_, dry_run_;
   std::ostream* const preview_;  // gets the keys of a dry run; may be null
   std::vector<client::Operation> puts_;
@@ -203,14 +234,17 @@ class Import {
     Progress progress(io_, "checking");
     progress.set_total(bytes, "bytes");
     ImportReader reader(in, rules_);
-    auto error = reader.read([&](const ImportEntry&) {
+    auto error = reader.read([&](const ImportEntry& entry) {
       progress.update(reader.bytes());
+      if (reader.etcd_revision() != 0 && entry.lease == 0 && !options_.keep_existing)
+        replaced_.push_back(kKeyHash(entry.key));
       return true;
     });
     if (!error && reader.entries() == 0) error = kEmptyInput;
     const std::string name = options_.file == "-" ? "standard input" : options_.file;
     if (error) return name + ": " + *error + "; nothing was written";
     etcd_revision_ = reader.etcd_revision();
+    std::ranges::sort(replaced_);
     return std::nullopt;
   }
 
@@ -221,7 +255,7 @@ class Import {
       return options_.revision == 1 ||
              writer_.raise_revision(options_.revision - 1, options_.revision);
     return etcd_revision == 0 ||
-           writer_.raise_revision(etcd_revision, etcd_revision + kEtcdRevisionGap, &io_.err);
+           writer_.raise_revision(etcd_revision, etcd_revision + kEtcdRevisionGap, &replaced_);
   }
 
   // bytes: 0 if unknown.
@@ -297,6 +331,7 @@ class Import {
   ImportWriter writer_;
   const ImportReader::Rules rules_;
   uint64_t leased_ = 0, flagged_ = 0, etcd_revision_ = 0;
+  KeyHashes replaced_;  // the keys that an etcd dump overwrites if they exist
 };
 
 int run_import(const Options& options, client::Client& client, Io& io) {
@@ -323,7 +358,8 @@ void add_import_command(CLI::App& app, Options& options) {
                    "Accept an etcd dump in which no key has a value, and write empty values");
   add_number(command, "--revision", options.revision,
              "First raise the cluster's revision to at least N, which discards the history; 1 "
-             "leaves it unchanged (default: above the revision of an etcd dump)");
+             "leaves it unchanged (default: above the revision of an etcd dump, unless the "
+             "store has other keys)");
   add_number(command, "--skip", options.skip,
              "Skip the first N entries, to resume an interrupted import")
       ->capture_default_str();

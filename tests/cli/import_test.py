@@ -1,0 +1,31 @@
+"""Goal: import accepts what ordinary tools make of a list, and harms no other key.
+
+Method: kvstore-client against a real server.
+"""
+import base64
+import json
+
+from cli import server
+from harness import equal
+
+
+def etcd_dump(revision, *keys):
+    kvs = [{"key": base64.b64encode(key).decode(), "value": "eA=="} for key in keys]
+    return json.dumps({"header": {"revision": revision}, "kvs": kvs}).encode()
+
+
+def test_other_keys_keep_their_history():
+    for protocol in "http", "grpc":
+        with server(protocol) as cli:
+            cli("import - --dry-run", input=etcd_dump(50, b"a"))
+            assert "would be raised to 1000050" in cli.err
+            cli.each("put own 1", "put own 2")
+            for flags, keys in (("--keep-existing", [b"own"]), ("--keep-existing", [b"a"]),
+                                ("", [b"a", b"a", b"b"])):
+                cli(f"import - {flags}", input=etcd_dump(50, *keys))
+                assert "other keys" in cli.err and "--revision 1000050" in cli.err, cli.err
+                equal(cli("get own --revision 2"), "1\n")
+            cli("import -", input=etcd_dump(50, b"own", b"a", b"b"))
+            assert cli.revision() > 1_000_050
+            cli("import - --revision 5000000", input=etcd_dump(50, b"a"))
+            equal(cli.revision(), 5_000_001)
