@@ -4,7 +4,6 @@
 #include "command.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
-#include "export_lines.hpp"
 #include "json_out.hpp"
 #include "progress.hpp"
 #include "value_io.hpp"
@@ -166,12 +165,10 @@ int list_all(const Options& options, client::Client& client, Io& io) {
   Progress progress(quiet, "list");
   progress.set_total(0, "keys");
   uint64_t count = 0;
-  ExportWriter writer(io.out);
   const auto result = client.stream(options.list, [&](const client::Item& item) {
     progress.update(++count);
     if (options.format == Format::kJson) {
-      if (!options.list.keys_only) return writer.add(item);
-      print_json_line(item_document(item, /*with_value=*/false), io.out);
+      print_json_line(item_document(item, /*with_value=*/!options.list.keys_only), io.out);
     } else if (options.list.keys_only) {
       io.out << escape(item.key) << '\n';
     } else if (options.command == "get") {
@@ -184,7 +181,6 @@ int list_all(const Options& options, client::Client& client, Io& io) {
     return io.out.good();
   });
   progress.finish();
-  writer.finish(/*complete=*/static_cast<bool>(result));
   return result ? kExitDone : fail(options, io, result.error());
 }
 

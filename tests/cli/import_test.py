@@ -29,3 +29,15 @@ def test_other_keys_keep_their_history():
             assert cli.revision() > 1_000_050
             cli("import - --revision 5000000", input=etcd_dump(50, b"a"))
             equal(cli.revision(), 5_000_001)
+
+
+def test_parts_of_a_list():
+    with server() as cli:
+        cli.fill(dict.fromkeys("abcd", "x"))
+        for command in "list --all", "get --prefix ''":
+            lines = cli(command + " --format json").encode().splitlines(keepends=True)
+            for part in lines[:1], lines[:2], lines[2:], lines[::2]:
+                equal(cli("import -", input=b"".join(part)), f"OK {len(part)} keys written\n")
+                equal(cli.err, "")
+        cli("import -", 5, input=cli("export").encode().splitlines()[0])
+        assert "truncated" in cli.err

@@ -47,7 +47,7 @@ def test_export():
         state, revision = cli.state(), cli.revision()
         equal(cli("export p/ --output dump"), f"OK revision {revision}, 3 keys in dump\n")
         dump = (cli.dir / "dump").read_text()
-        equal(dump, cli("list --prefix p/ --all --format json"))
+        equal(list(map(json.loads, dump.splitlines())), cli.documents("list --prefix p/ --all"))
         cli("del p/ --prefix")
         equal(cli(f"export --prefix p/ --revision {revision}"), dump)
         cli("export --output dump", 5)

@@ -21,7 +21,7 @@ def test_a_truncated_export_writes_nothing():
     with Cluster() as cluster:
         node = cluster[0]
         put_all(node, {b"%04d" % i: b"x" for i in range(1200)})
-        lines = client(node, "list", "--all", "--format=json").stdout.splitlines(keepends=True)
+        lines = client(node, "export").stdout.splitlines(keepends=True)
         equal([json.loads(line)["key"] for line in lines], [f"{i:04}" for i in range(1200)])
         client(node, "delete", "--all")
         assert "truncated" in client(node, "import", "-", input="".join(lines[:-1]), code=5).stderr

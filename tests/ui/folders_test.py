@@ -115,8 +115,8 @@ def export_and_import(browser, node):
     browser.click("button", "Export")
     exported = browser.download()[1]
     listed = subprocess.run(
-        [BUILD / "bin/kvstore-client", f"--server=127.0.0.1:{node.http_port}", "list", "--all",
-         "--format=json"], capture_output=True, timeout=TIMEOUT, check=True).stdout
+        [BUILD / "bin/kvstore-client", f"--server=127.0.0.1:{node.http_port}", "export"],
+        capture_output=True, timeout=TIMEOUT, check=True).stdout
     assert exported == listed, [[line[-150:] for line in file.splitlines()] for file in (exported, listed)]
 
     ok(node, "DELETE", "/kv", prefix=FOLDER)
