@@ -229,6 +229,13 @@ class Import {
     return write(in, spool.bytes());
   }
 
+  std::optional<std::string> check_count(uint64_t entries) const {
+    if (entries == 0) return kEmptyInput;
+    if (options_.skip <= entries) return std::nullopt;
+    return "--skip " + std::to_string(options_.skip) +
+           " is beyond the last entry, which is number " + std::to_string(entries);
+  }
+
   // Validates the whole file first, so that an invalid file changes nothing.
   std::optional<std::string> check(std::istream& in, uint64_t bytes) {
     Progress progress(io_, "checking");
@@ -240,7 +247,7 @@ class Import {
         replaced_.push_back(kKeyHash(entry.key));
       return true;
     });
-    if (!error && reader.entries() == 0) error = kEmptyInput;
+    if (!error) error = check_count(reader.entries());
     const std::string name = options_.file == "-" ? "standard input" : options_.file;
     if (error) return name + ": " + *error + "; nothing was written";
     etcd_revision_ = reader.etcd_revision();
@@ -274,7 +281,7 @@ class Import {
       ++leased_;
       return true;
     });
-    if (!problem && reader.entries() == 0) problem = kEmptyInput;
+    if (!problem && !writer_.error()) problem = check_count(reader.entries());
     const bool all = !writer_.error() && !problem && writer_.flush();
     progress.finish();
     if (writer_.raised() != 0 && options_.dry_run) {
@@ -292,7 +299,7 @@ class Import {
     if (all) return report();
     const client::Error error = writer_.error() ? *writer_.error() : local_error(*problem);
     const int code = fail(options_, io_, error);
-    if (options_.dry_run) return code;
+    if (options_.dry_run || options_.skip > reader.entries()) return code;
     if (const uint64_t done = std::max(writer_.done(), options_.skip); done != 0) {
       io_.err << "Entries done: " << done << ". To resume, run it again with --skip " << done
               << '\n';

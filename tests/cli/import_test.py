@@ -41,3 +41,12 @@ def test_parts_of_a_list():
                 equal(cli.err, "")
         cli("import -", 5, input=cli("export").encode().splitlines()[0])
         assert "truncated" in cli.err
+
+
+def test_skip_beyond_the_end():
+    with server() as cli:
+        dump = etcd_dump(50, b"a", b"b")
+        cli("import - --skip 3", 5, input=dump)
+        assert "--skip 3 is beyond the last entry, which is number 2" in cli.err
+        equal(cli.revision(), 1)
+        equal(cli("import - --skip 2", input=dump), "OK 0 keys written\n")
