@@ -16,7 +16,7 @@ client::Error missing_key() {
 }
 
 void print_value(const std::string& value, Io& io) {
-  io.out << (is_text(value, true) ? value : escape(value)) << '\n';
+  io.out << (!io.out_is_terminal || is_text(value, true) ? value : escape(value)) << '\n';
 }
 
 int get_to_file(const Options& options, client::Client& client, Io& io) {
@@ -109,7 +109,7 @@ int delete_range(const Options& options, client::Client& client, Io& io) {
 // Prints the keys that `delete` would remove, and fails where it would fail.
 int preview_delete(const Options& options, client::Client& client, Io& io) {
   const auto show = [&](const client::Item& item) {
-    if (options.format == Format::kTable) io.out << escape(item.key) << '\n';
+    if (options.format == Format::kTable) io.out << escape(item.key, io.out_is_terminal) << '\n';
     return io.out.good();
   };
   uint64_t count = 1;
@@ -151,11 +151,11 @@ int print_count(const Options& options, client::Client& client, Io& io) {
   return kExitDone;
 }
 
-void add_row(const client::Item& item, Table& table) {
-  table.add({{escape(item.key), Colour::kStrong},
+void add_row(const client::Item& item, Table& table, const Io& io) {
+  table.add({{escape(item.key, io.out_is_terminal), Colour::kStrong},
              {std::to_string(item.mod_revision)},
              {std::to_string(item.version)},
-             {value_summary(item)}});
+             {value_summary(item, io.out_is_terminal)}});
 }
 
 // Streams one line per key: a JSON document, the key alone, or the key with its metadata and value.
@@ -170,13 +170,13 @@ int list_all(const Options& options, client::Client& client, Io& io) {
     if (options.format == Format::kJson) {
       print_json_line(item_document(item, /*with_value=*/!options.list.keys_only), io.out);
     } else if (options.list.keys_only) {
-      io.out << escape(item.key) << '\n';
+      io.out << escape(item.key, io.out_is_terminal) << '\n';
     } else if (options.command == "get") {
-      io.out << paint({escape(item.key), Colour::kStrong}, io.colours) << '\n';
+      io.out << paint({escape(item.key, io.out_is_terminal), Colour::kStrong}, io.colours) << '\n';
       print_value(item.value, io);
     } else {
-      io.out << escape(item.key) << '\t' << item.mod_revision << '\t' << item.version << '\t'
-             << escape(item.value) << '\n';
+      io.out << escape(item.key, io.out_is_terminal) << '\t' << item.mod_revision << '\t'
+             << item.version << '\t' << escape(item.value, io.out_is_terminal) << '\n';
     }
     return io.out.good();
   });
@@ -245,9 +245,9 @@ int run_list(const Options& options, client::Client& client, Io& io) {
     if (json) {
       items.push_back(item_document(item, !keys_only));
     } else if (keys_only) {
-      io.out << escape(item.key) << '\n';
+      io.out << escape(item.key, io.out_is_terminal) << '\n';
     } else {
-      add_row(item, table);
+      add_row(item, table, io);
     }
     return io.out.good();
   });

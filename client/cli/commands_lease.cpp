@@ -78,7 +78,8 @@ int run_lease_get(const Options& options, client::Client& client, Io& io) {
   }
   io.out << "lease " << lease->id << " ttl " << lease_time(lease->ttl, io) << " remaining "
          << lease_time(lease->remaining, io) << '\n';
-  for (const std::string& key : lease->keys) io.out << "  " << escape(key) << '\n';
+  for (const std::string& key : lease->keys)
+    io.out << "  " << escape(key, io.out_is_terminal) << '\n';
   if (lease->more_keys) io.err << "there are more keys\n";
   return kExitDone;
 }

@@ -44,7 +44,8 @@ void print_leader(const Options& options, const client::LockContender& leader, I
     line["create_revision"] = leader.fencing_token;
     print_json_line(line, io.out);
   } else {
-    io.out << escape(leader.key) << '\n' << escape(leader.value) << '\n';
+    io.out << escape(leader.key, io.out_is_terminal) << '\n'
+           << escape(leader.value, io.out_is_terminal) << '\n';
   }
   io.out.flush();
 }

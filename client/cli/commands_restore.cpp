@@ -202,7 +202,7 @@ Status list_deletions(const Options& options, const Backups& backups, Io& io) {
                {time},
                {one.user.empty() ? "-" : escape(one.user)},
                {std::to_string(one.keys)},
-               {shorten(one.first_key, kValueColumns)}});
+               {shorten(one.first_key, kValueColumns, io.out_is_terminal)}});
   }
   if (options.format == Format::kJson) {
     print_json({{"deletions", std::move(list)}}, io.out);

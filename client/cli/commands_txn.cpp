@@ -71,8 +71,8 @@ void print_table(const client::TxnResult& txn, Io& io) {
       table.add({{""},
                  {""},
                  {op == "get" || op == "range" ? "" : "before"},
-                 {escape(item.key)},
-                 {value_summary(item)}});
+                 {escape(item.key, io.out_is_terminal)},
+                 {value_summary(item, io.out_is_terminal)}});
     }
   }
   table.print(io.out, io.colours);

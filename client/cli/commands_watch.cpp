@@ -58,9 +58,10 @@ void print_change(const Options& options, const client::Change& change, Io& io) 
   if (options.watch.with_origin)
     io.out << change_time_text(change.time_ms) << "  " << author_text(change) << "  ";
   io.out << paint({is_put(change) ? "put   " : "delete", colour}, io.colours) << "  "
-         << paint({escape(change.item.key), Colour::kStrong}, io.colours);
-  if (is_put(change) && with_values) io.out << "  " << value_summary(change.item);
-  if (change.prev) io.out << "  (was " << value_summary(*change.prev) << ")";
+         << paint({escape(change.item.key, io.out_is_terminal), Colour::kStrong}, io.colours);
+  if (is_put(change) && with_values)
+    io.out << "  " << value_summary(change.item, io.out_is_terminal);
+  if (change.prev) io.out << "  (was " << value_summary(*change.prev, io.out_is_terminal) << ")";
   io.out << '\n';
 }
 

@@ -25,11 +25,13 @@ std::string escape_byte(char c) {
 }
 
 // Returns the display form of the first character in `bytes`, and its length in bytes.
-std::pair<std::string, size_t> show_next(std::string_view bytes) {
+std::pair<std::string, size_t> show_next(std::string_view bytes, bool is_terminal) {
   const size_t length = sdk::utf8_length(bytes);
   if (length == 0) return {escape_byte(bytes[0]), 1};
   const std::string_view character = bytes.substr(0, length);
-  if (!sdk::control_code(character) && character != "\\") return {std::string(character), length};
+  const auto code = sdk::control_code(character);
+  const bool is_control = code && (is_terminal || *code < 0xA0);
+  if (!is_control && character != "\\") return {std::string(character), length};
   std::string out;
   for (const char c : character) out += escape_byte(c);
   return {out, length};
@@ -55,11 +57,11 @@ bool is_text(std::string_view bytes, bool lines) {
   return true;
 }
 
-std::string escape(std::string_view bytes) {
+std::string escape(std::string_view bytes, bool is_terminal) {
   std::string out;
   out.reserve(bytes.size());
   while (!bytes.empty()) {
-    const auto [shown, taken] = show_next(bytes);
+    const auto [shown, taken] = show_next(bytes, is_terminal);
     out += shown;
     bytes.remove_prefix(taken);
   }
@@ -102,11 +104,11 @@ std::string utc_text(std::time_t time) {
   return format_utc(time).value_or("?");
 }
 
-std::string shorten(std::string_view bytes, size_t columns) {
+std::string shorten(std::string_view bytes, size_t columns, bool is_terminal) {
   std::string out;
   size_t width = 0;
   while (!bytes.empty()) {
-    const auto [shown, taken] = show_next(bytes);
+    const auto [shown, taken] = show_next(bytes, is_terminal);
     width += width_of(shown);
     if (width > columns) return out + "...";
     out += shown;
@@ -115,9 +117,9 @@ std::string shorten(std::string_view bytes, size_t columns) {
   return out;
 }
 
-std::string value_summary(const client::Item& item) {
+std::string value_summary(const client::Item& item, bool is_terminal) {
   if (item.value_omitted) return "(" + std::to_string(item.value_bytes) + " bytes)";
-  return shorten(item.value, kValueColumns);
+  return shorten(item.value, kValueColumns, is_terminal);
 }
 
 std::string paint(const Cell& cell, bool colours) {

@@ -17,8 +17,8 @@ namespace kvstore::cli {
 bool is_text(std::string_view bytes, bool lines);
 
 // Formats `bytes` on one line, using C escapes for control characters, backslashes and invalid
-// UTF-8.
-std::string escape(std::string_view bytes);
+// UTF-8.  Unless `is_terminal`, it keeps separators and the characters that set the text direction.
+std::string escape(std::string_view bytes, bool is_terminal = true);
 
 // Replaces the control characters in encoded JSON with escapes that have the same meaning.
 std::string escape_json(std::string_view json);
@@ -38,10 +38,10 @@ std::string utc_text(std::time_t time);
 inline constexpr size_t kValueColumns = 60;
 
 // Like escape(), but truncates after `columns` characters and adds "...".  Never splits an escape.
-std::string shorten(std::string_view bytes, size_t columns);
+std::string shorten(std::string_view bytes, size_t columns, bool is_terminal = true);
 
 // Returns the shortened value, or its size if the value is omitted.
-std::string value_summary(const client::Item& item);
+std::string value_summary(const client::Item& item, bool is_terminal = true);
 
 enum class Colour { kNone, kGood, kBad, kStrong };
 

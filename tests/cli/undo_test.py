@@ -24,7 +24,7 @@ def test_preview_and_confirmation():
         equal(cli.revision(), newest)
         assert f"--to {newest} reverses" in cli.on_terminal(undo, 0, lambda: b"y")
         equal(cli.revision(), newest + 1)
-        equal(cli("get --prefix ''").split(), "p/changed old p/deleted \\x1b p/same x q new".split())
+        equal(cli("get --prefix ''").split(), "p/changed old p/deleted \x1b p/same x q new".split())
         equal(cli(undo), f"Nothing to undo since revision {to}\n")
         cli(f"undo q --to {to} --yes")
         equal(cli("get q"), "old\n")

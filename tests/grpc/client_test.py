@@ -96,7 +96,7 @@ def command(protocol, nodes, line):
 def run(protocol, nodes, line, code=0):
     """Returns stdout and stderr."""
     done = subprocess.run(command(protocol, nodes, line), cwd=nodes[0].data_dir.parent,
-                          capture_output=True, text=True, timeout=2 * TIMEOUT)
+                          capture_output=True, errors="surrogateescape", timeout=2 * TIMEOUT)
     assert done.returncode == code, f"{done!r:.2000}"
     return done.stdout, done.stderr
 

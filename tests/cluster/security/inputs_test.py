@@ -94,12 +94,14 @@ def test_control_characters_are_escaped():
     with Cluster() as (node,):
         client, odd = client_of(node, "http"), "\u009b\u202e\u2066\u2028"
         output = client(f"put k{odd[:-1]} -", input=odd)
-        for command in ("list", "list --keys-only", f"get k{odd[:-1]}", "watch --from-revision 1 --count 1",
-                        "--format json watch --from-revision 1 --count 1"):
-            output += client(command)
+        equal(client(f"get k{odd[:-1]}"), odd + "\n")
+        for command in "list", "list --keys-only", "watch --from-revision 1 --count 1":
+            text = client(command)
+            assert odd[0] not in text and r"k\xc2\x9b" + odd[1:-1] in text, ascii(text)
+        output += client("--format json watch --from-revision 1 --count 1")
         output += client(f"get x{odd[:-1]}", 1)
         assert not set(odd) & set(output), ascii(output)
-        assert r"k\xc2\x9b\xe2\x80\xae" in output and r"k\u009b\u202e" in output, output
+        assert r"x\xc2\x9b\xe2\x80\xae" in output and r"k\u009b\u202e" in output, output
 
 
 def test_key_commands():

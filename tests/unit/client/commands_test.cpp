@@ -117,7 +117,7 @@ TEST_CASE("get prints the value and a newline") {
   };
   CHECK(run_with(item("SGVsbG8="), {"get", "k"}).out == "Hello\n");
   CHECK(run_with(item("YQpiCQ=="), {"get", "k"}).out == "a\nb\t\n");
-  CHECK(run_with(item("/wAb"), {"get", "k"}).out == "\\xff\\x00\\x1b\n");
+  CHECK(run_with(item("/wAb"), {"get", "k"}).out == std::string("\xff\0\x1b\n", 4));
   const auto json = run_with(item("/wAb"), {"get", "k", "--format", "json"}).document();
   CHECK(json == nlohmann::json({{"key", "k"},
                                 {"value", "/wAb"},
