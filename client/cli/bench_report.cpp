@@ -88,7 +88,8 @@ void print_bench_table(const Config& config, const Results& results, std::ostrea
                        fixed(results.error_share() * 100, 3) + " %)",
                    results.error_count() == 0 ? Colour::kGood : Colour::kBad};
   out << ", " << paint(share, colours) << '\n';
-  for (const auto& [kind, count] : results.errors) out << "  " << kind << ": " << count << '\n';
+  for (const auto& [kind, count] : results.errors)
+    out << "  " << escape(kind) << ": " << count << '\n';
 }
 
 Json bench_document(const Config& config, const Results& results) {

@@ -213,7 +213,7 @@ class Report {
     if (!matches(filter, record) || (search_ && !search_->matches(record))) return;
     has_match_ = true;
     if (options_.format == Format::kJson) {
-      io_.out << source.line << '\n';
+      print_bytes((io_.out_is_terminal ? escape_json(source.line) : source.line) + '\n', io_);
     } else {
       print_record(record, io_.out);
     }

@@ -49,7 +49,7 @@ int run_auth_login(const Options& options, client::Client& client, Io& io) {
   if (options.format == Format::kJson) {
     print_json({{"token", token->text}, {"expires_ms", token->expires_ms}}, io.out);
   } else {
-    io.out << token->text << '\n';
+    io.out << escape(token->text) << '\n';
   }
   return kExitDone;
 }

@@ -216,7 +216,8 @@ int run_backup_run(const Options& options, client::Client&, Io& io) {
                              .changes_interval = given.changes};
   if (!given.keep.empty()) agent.retention = *backup::parse_retention(given.keep);
   EventLoop signals;
-  const auto error = backup::run_agent(agent, io.err, [&](backup::Clock::time_point until) {
+  const auto log = [&io](const std::string& line) { io.err << escape(line) + "\n" << std::flush; };
+  const auto error = backup::run_agent(agent, log, [&](backup::Clock::time_point until) {
     do {
       const std::optional<siginfo_t> signal = signals.wait(until);
       if (signal && signal->si_signo != SIGCHLD) return false;

@@ -79,8 +79,8 @@ int change_directory(const Options& options, Io& io,
       folders[file.parent_path()] += " " + file.filename().string();
     }
     for (const auto& [folder, files] : folders)
-      io.out << "wrote " << folder << ':' << files << '\n';
-    io.out << '\n' << next << '\n';
+      print_bytes("wrote " + folder + ':' + files + '\n', io);
+    print_bytes('\n' + next + '\n', io);
     return kExitDone;
   } catch (const std::runtime_error& error) {
     return fail_locally(options, io, error.what());

@@ -204,7 +204,7 @@ int run_metrics(const Options& options, client::Client& client, Io& io) {
   if (options.format == Format::kJson) {
     print_json({{"metrics", *text}}, io.out);
   } else {
-    io.out << *text;
+    print_bytes(*text, io);
   }
   return kExitDone;
 }

@@ -16,7 +16,8 @@ client::Error missing_key() {
 }
 
 void print_value(const std::string& value, Io& io) {
-  io.out << (!io.out_is_terminal || is_text(value, true) ? value : escape(value)) << '\n';
+  print_bytes(value, io);
+  io.out << '\n';
 }
 
 int get_to_file(const Options& options, client::Client& client, Io& io) {
@@ -218,11 +219,13 @@ int run_put(const Options& options, client::Client& client, Io& io) {
 
 int run_get(const Options& options, client::Client& client, Io& io) {
   if (!options.output.empty()) return get_to_file(options, client, io);
-  if (options.raw) return get_raw(options, client, io);
+  if (options.raw && !io.out_is_terminal) return get_raw(options, client, io);
   const auto result = client.get(options.key, options.read);
   if (!result) return fail(options, io, result.error());
   if (options.format == Format::kJson) {
     print_json(item_document(result->item, true), io.out);
+  } else if (options.raw) {
+    print_bytes(result->item.value, io);
   } else {
     print_value(result->item.value, io);
   }
@@ -328,7 +331,7 @@ void add_put_command(CLI::App& app, Options& options) {
 void add_get_command(CLI::App& app, Options& options) {
   CLI::App& get = add_command(app, options, "get", run_get, "Print the value of a key");
   get.add_option("KEY", options.key, "The key")->type_name("");
-  get.add_flag("--raw", options.raw, "Print the raw bytes, without a newline");
+  get.add_flag("--raw", options.raw, "Print only the value, without a newline");
   get.add_option("--output", options.output, "Write the bytes to this file")->type_name("FILE");
   CLI::Option* prefix = get.add_option("--prefix", options.list.prefix,
                                        "Print all keys with this prefix, and their values")

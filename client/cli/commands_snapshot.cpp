@@ -172,6 +172,8 @@ void print_member_table(const wire::SnapshotFileHeader& header, Io& io) {
 
 int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
   const bool to_file = options.file != "-";
+  if (!to_file && io.out_is_terminal)
+    return fail_locally(options, io, "standard output is a terminal: redirect it, or name a file");
   std::error_code status;
   if (to_file && !options.force && fs::exists(options.file, status)) {
     return fail_locally(options, io, options.file + " already exists; use --force to replace it");
@@ -209,8 +211,8 @@ int run_snapshot_status(const Options& options, client::Client&, Io& io) {
     return fail_locally(options, io, *failed);
   }
   if (Status s = reader.check_feature_level(); !s.ok()) {  // intact, but not for this version
-    io.err << "kvstore-client: " << escape(options.file) << " cannot be restored: " << s.message()
-           << '\n';
+    io.err << "kvstore-client: " << escape(options.file)
+           << " cannot be restored: " << escape(s.message()) << '\n';
   }
   if (options.format == Format::kJson) {
     print_json(document_of(reader), io.out);

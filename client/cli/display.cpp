@@ -49,7 +49,7 @@ bool is_text(std::string_view bytes, bool lines) {
     const size_t length = sdk::utf8_length(bytes);
     if (length == 0) return false;
     if (const auto code = sdk::control_code(bytes.substr(0, length))) {
-      const bool layout = *code == '\n' || *code == '\r' || *code == '\t';
+      const bool layout = *code == '\n' || *code == '\t';
       if (!lines || !(layout || sdk::is_direction_mark(*code))) return false;
     }
     bytes.remove_prefix(length);
@@ -63,6 +63,18 @@ std::string escape(std::string_view bytes, bool is_terminal) {
   while (!bytes.empty()) {
     const auto [shown, taken] = show_next(bytes, is_terminal);
     out += shown;
+    bytes.remove_prefix(taken);
+  }
+  return out;
+}
+
+std::string escape_lines(std::string_view bytes) {
+  std::string out;
+  out.reserve(bytes.size());
+  while (!bytes.empty()) {
+    const auto [shown, taken] = show_next(bytes, /*is_terminal=*/true);
+    const std::string_view character = bytes.substr(0, taken);
+    out += is_text(character, /*lines=*/true) ? character : shown;
     bytes.remove_prefix(taken);
   }
   return out;

@@ -12,13 +12,16 @@
 
 namespace kvstore::cli {
 
-// Returns true for UTF-8 without control characters.  `lines` allows tabs, line breaks and
+// Returns true for UTF-8 without control characters.  `lines` allows tabs, newlines and
 // direction marks.
 bool is_text(std::string_view bytes, bool lines);
 
 // Formats `bytes` on one line, using C escapes for control characters, backslashes and invalid
 // UTF-8.  Unless `is_terminal`, it keeps separators and the characters that set the text direction.
 std::string escape(std::string_view bytes, bool is_terminal = true);
+
+// Like escape(), but keeps backslashes and whatever is_text() allows in lines.
+std::string escape_lines(std::string_view bytes);
 
 // Replaces the control characters in encoded JSON with escapes that have the same meaning.
 std::string escape_json(std::string_view json);

@@ -241,8 +241,9 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return app.exit(error, out, err);  // --help or --version
     const std::string command = command_of(app);
-    err << kProgram << ": " << (command.empty() ? "" : command + ": ") << usage_message(app, error)
-        << "\nTry '" << kProgram << (command.empty() ? "" : " ") << command << " --help'.\n";
+    err << kProgram << ": " << (command.empty() ? "" : command + ": ")
+        << escape_lines(usage_message(app, error)) << "\nTry '" << kProgram
+        << (command.empty() ? "" : " ") << command << " --help'.\n";
     return kExitUsage;
   }
   for (const std::string& warning : warnings) err << kProgram << ": " << escape(warning) << '\n';

@@ -93,6 +93,14 @@ bool confirm(const std::string& question, Io& io) {
   return word == "y" || word == "Y" || word == "yes";
 }
 
+void print_bytes(const std::string& bytes, Io& io) {
+  if (io.out_is_terminal) {
+    io.out << escape_lines(bytes);
+  } else {
+    io.out << bytes;
+  }
+}
+
 int print_json_text(const Options& options, Io& io, const std::string& text) {
   const Json document = sdk::parse_json<Json>(text);
   if (document.is_discarded()) {

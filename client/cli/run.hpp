@@ -31,6 +31,8 @@ client::Error local_error(std::string message);
 void suggest_prefix(const Options& options, Io& io);
 // Asks on `err`, and returns true if the next line of `in` says yes.
 bool confirm(const std::string& question, Io& io);
+// Prints `bytes` unchanged, unless `out` is a terminal.
+void print_bytes(const std::string& bytes, Io& io);
 // Prints one JSON document.  Reports invalid JSON as a malformed response.
 int print_json_text(const Options& options, Io& io, const std::string& text);
 

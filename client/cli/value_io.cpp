@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include <fcntl.h>
 #include <unistd.h>
 
 namespace kvstore::cli {
@@ -32,6 +33,15 @@ std::optional<std::string> read_all(std::istream& in, const std::string& name, s
     return std::nullopt;
   }
   return value;
+}
+
+bool names_terminal(const std::string& path) {
+  if (std::error_code ignored; !fs::is_character_file(path, ignored)) return false;
+  const int fd = ::open(path.c_str(), O_WRONLY | O_NOCTTY | O_NONBLOCK | O_CLOEXEC);
+  if (fd < 0) return false;
+  const bool is_terminal = ::isatty(fd) != 0;
+  ::close(fd);
+  return is_terminal;
 }
 
 }  // namespace
@@ -92,6 +102,7 @@ FileOutput::~FileOutput() {
 }
 
 std::optional<std::string> FileOutput::open() {
+  if (names_terminal(path_)) return path_ + " is a terminal: omit --output";
   std::error_code status;
   const bool in_place = fs::exists(path_, status) && !fs::is_regular_file(path_, status);
   const std::string target = in_place ? path_ : path_ + "." + std::to_string(::getpid()) + ".part";

@@ -33,7 +33,7 @@ class ValueInput {
 };
 
 // Writes a value to a file, which appears under its name only when complete.  Devices and pipes are
-// written directly.
+// written directly, but a terminal is refused.
 class FileOutput {
  public:
   explicit FileOutput(std::string path);

@@ -396,7 +396,7 @@ Failure Agent::finish() {
 
 }  // namespace
 
-std::optional<client::Error> run_agent(const AgentOptions& options, std::ostream& log,
+std::optional<client::Error> run_agent(const AgentOptions& options, const AgentLog& log,
                                        const AgentWait& wait) {
   Monitor monitor(options, log);
   std::unique_ptr<MetricsServer> metrics;

@@ -4,7 +4,6 @@
 #include <chrono>
 #include <functional>
 #include <optional>
-#include <ostream>
 #include <string>
 
 #include <kvstore/client/client.hpp>
@@ -28,10 +27,12 @@ struct AgentOptions {
 
 // Waits until the given time.  Returns false at once if the agent must stop.
 using AgentWait = std::function<bool(Clock::time_point until)>;
+// Gets one line at a time, which may contain any text of a server.
+using AgentLog = std::function<void(const std::string& line)>;
 
 // Runs until `wait` returns false, and then stores the remaining changes.  Returns early with an
 // error that repeating cannot fix, such as a missing permission.  Other errors are logged.
-std::optional<client::Error> run_agent(const AgentOptions& options, std::ostream& log,
+std::optional<client::Error> run_agent(const AgentOptions& options, const AgentLog& log,
                                        const AgentWait& wait);
 
 }  // namespace kvstore::backup

@@ -14,7 +14,7 @@ uint64_t unix_time_ms() {
 
 void Monitor::log(const std::string& line) {
   const std::lock_guard lock(mutex_);
-  log_ << time_text(unix_time_ms()) + " " + line + "\n" << std::flush;
+  log_(time_text(unix_time_ms()) + " " + line);
 }
 
 void Monitor::log_failure(const std::string& action, const std::string& reason) {

@@ -10,7 +10,7 @@ namespace kvstore::backup {
 
 class Monitor {
  public:
-  Monitor(const AgentOptions& options, std::ostream& log) : options_(options), log_(log) {}
+  Monitor(const AgentOptions& options, const AgentLog& log) : options_(options), log_(log) {}
 
   void log(const std::string& line);
   // Logs and counts a failed attempt.  `action` is a text such as "store the changes".
@@ -40,7 +40,7 @@ class Monitor {
   const AgentOptions& options_;
   std::atomic<uint64_t> failures_{0};
   std::mutex mutex_;
-  std::ostream& log_;
+  const AgentLog& log_;
   std::optional<client::Error> fatal_error_;
 };
 
