@@ -2,7 +2,10 @@
 
 #include <algorithm>
 #include <cassert>
+#include <clocale>
 #include <cstdint>
+#include <cstdlib>
+#include <cwchar>
 
 #include <kvstore/sdk/text/control.hpp>
 #include <kvstore/sdk/text/utf8.hpp>
@@ -37,9 +40,23 @@ std::pair<std::string, size_t> show_next(std::string_view bytes, bool is_termina
   return {out, length};
 }
 
-size_t width_of(std::string_view text) {
+size_t count_characters(std::string_view text) {
   return static_cast<size_t>(std::count_if(
       text.begin(), text.end(), [](char c) { return (static_cast<uint8_t>(c) & 0xC0) != 0x80; }));
+}
+
+// Returns the columns that UTF-8 text takes on a terminal, whatever the user's locale.
+size_t width_of(const std::string& text) {
+  static const locale_t utf8 = ::newlocale(LC_CTYPE_MASK, "C.UTF-8", nullptr);
+  if (utf8 == nullptr) return count_characters(text);
+  const locale_t before = ::uselocale(utf8);
+  std::wstring wide(text.size(), L'\0');
+  wide.resize(std::min(std::mbstowcs(wide.data(), text.c_str(), wide.size()), wide.size()));
+  size_t width = 0;
+  // wcwidth() returns -1 for a character that it does not know.
+  for (const wchar_t c : wide) width += static_cast<size_t>(std::abs(::wcwidth(c)));
+  ::uselocale(before);
+  return width;
 }
 
 }  // namespace
@@ -121,7 +138,7 @@ std::string shorten(std::string_view bytes, size_t columns, bool is_terminal) {
   size_t width = 0;
   while (!bytes.empty()) {
     const auto [shown, taken] = show_next(bytes, is_terminal);
-    width += width_of(shown);
+    width += count_characters(shown);
     if (width > columns) return out + "...";
     out += shown;
     bytes.remove_prefix(taken);

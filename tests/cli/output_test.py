@@ -37,3 +37,11 @@ def test_terminals_get_no_controls():
                            ("snapshot save -", 5), ("list --limit '\x1b[2J'", 2), ("get k '\x1b[2J'", 2)):
             text = cli.on_terminal(line, code)
             assert text.replace("\n", "").replace("\t", "").isprintable(), (line, text)
+
+
+def test_wide_characters_align():
+    columns = {"abcdefgh": 8, "e\u0301": 1, "配置/键": 7, "한글": 4, "🙂": 2}
+    with server() as cli:
+        cli.fill(dict.fromkeys(columns, "x"))
+        equal(cli("list").splitlines()[1:],
+              [key + " " * (10 - width) + "2         1        x" for key, width in columns.items()])
