@@ -5,16 +5,49 @@
 namespace kvstore::cli {
 namespace {
 
-bool takes_value(const CLI::App& command, const std::string& flag) {
+const CLI::Option* find_option(const CLI::App& command, const std::string& flag) {
   const CLI::Option* option = command.get_option_no_throw(flag);
-  if (option != nullptr) return option->get_items_expected_max() > 0;
-  return command.get_parent() != nullptr && takes_value(*command.get_parent(), flag);
+  const CLI::App* parent = command.get_parent();
+  return option != nullptr || parent == nullptr ? option : find_option(*parent, flag);
+}
+
+bool takes_value(const CLI::App& command, const std::string& flag) {
+  const CLI::Option* option = find_option(command, flag);
+  return option != nullptr && option->get_items_expected_max() > 0;
+}
+
+const CLI::App* find_command(const CLI::App& parent, const std::string& name) {
+  const auto named = parent.get_subcommands([&](const CLI::App* c) { return c->check_name(name); });
+  return named.empty() ? nullptr : named.front();
+}
+
+// Replaces "help" in the place of a command with --help.  Before an unknown command, it only
+// removes it, so that the parser reports that command.
+void replace_help(const CLI::App& app, std::vector<std::string>* arguments) {
+  const CLI::App* command = &app;
+  const auto end = arguments->end();
+  auto help = end;
+  for (auto word = arguments->begin(); word != end && command != nullptr; ++word) {
+    if (command->get_subcommands({}).empty()) break;
+    if (word->starts_with('-')) {
+      // The next word may be the value of an unknown option.
+      if (find_option(*command, word->substr(0, word->find('='))) == nullptr) break;
+      if (word + 1 != end && takes_value(*command, *word)) ++word;
+    } else if (*word == "help") {
+      help = word;
+      *help = "--help";
+    } else {
+      command = find_command(*command, *word);
+    }
+  }
+  if (help != end && command == nullptr) arguments->erase(help);
 }
 
 }  // namespace
 
 std::vector<std::string> prepare_arguments(const CLI::App& app,
                                            std::vector<std::string>* arguments) {
+  replace_help(app, arguments);
   const CLI::App* command = &app;
   const auto has = [&](const char* name) { return command->get_option_no_throw(name) != nullptr; };
   const auto end = arguments->end();
@@ -29,10 +62,8 @@ std::vector<std::string> prepare_arguments(const CLI::App& app,
     } else if (word->starts_with('-')) {
       if (next != end && takes_value(*command, *word)) ++word;
     } else if (command == &app) {
-      const auto named =
-          app.get_subcommands([&](const CLI::App* c) { return c->check_name(*word); });
-      if (named.empty()) return {};
-      command = named.front();
+      command = find_command(app, *word);
+      if (command == nullptr) return {};
     } else if (key == end) {
       key = word;
     }

@@ -142,7 +142,6 @@ std::string usage_message(const CLI::App& app, const CLI::ParseError& error) {
   const CLI::App* command = &app;
   while (!command->get_subcommands().empty()) command = command->get_subcommands().front();
   const std::string word = app.remaining().empty() ? "" : app.remaining().front();
-  if (word == "help") return "for help, put --help after the command";
   if (!command->get_subcommands({}).empty() && !app.remaining().empty()) {
     return "unknown command or option '" + escape(word) + "'" + suggestion_for(*command, word);
   }

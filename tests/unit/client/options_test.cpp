@@ -223,7 +223,7 @@ TEST_CASE("usage errors exit with 2 and one line that names what is wrong") {
       {{"frobnicate"}, "frobnicate"},
       {{"get"}, "KEY"},
       {{"put", "k", "--file", ""}, "--file"},
-      {{"help", "put"}, "put --help after the command"},
+      {{"help", "lsit"}, "did you mean 'list'?"},
       {{"get", "--prefix", "p", "--limit", "1"}, "unknown option '--limit'"},
       {{"watch", "", "--", "true"}, "KEY is empty"},
       {{"lsit"}, "did you mean 'list'?"},
