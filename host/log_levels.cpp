@@ -1,5 +1,7 @@
 #include "host/log_levels.hpp"
 
+#include <kvstore/sdk/text/ascii.hpp>
+
 namespace kvstore::host {
 namespace {
 
@@ -46,8 +48,8 @@ Result<LogLevels> parse_log_levels(std::string_view text) {
   while (true) {
     std::string_view item = text.substr(0, text.find(','));
     size_t equals = item.find('=');
-    std::string_view module = equals == item.npos ? "" : item.substr(0, equals);
-    std::string_view name = equals == item.npos ? item : item.substr(equals + 1);
+    std::string_view module = equals == item.npos ? "" : sdk::trim(item.substr(0, equals));
+    std::string_view name = sdk::trim(equals == item.npos ? item : item.substr(equals + 1));
     LogLevel level;
     if (!level_by_name(name, &level) || (equals != item.npos && !is_module(module))) {
       return Status(Code::kInvalid,

@@ -71,9 +71,9 @@ Result<Retention> parse_retention(Bytes text) {
     const Bytes item = text.substr(begin, text.find(',', begin) - begin);
     begin += item.size() + 1;
     const size_t equals = item.find('=');
-    const auto* rule =
-        std::ranges::find(rules, item.substr(0, equals), &std::pair<Bytes, uint64_t*>::first);
-    const auto count = sdk::parse_number<uint64_t>(item.substr(equals + 1));
+    const auto* rule = std::ranges::find(rules, sdk::trim(item.substr(0, equals)),
+                                         &std::pair<Bytes, uint64_t*>::first);
+    const auto count = sdk::parse_number<uint64_t>(sdk::trim(item.substr(equals + 1)));
     if (rule == std::end(rules) || !count || *count == 0 || *count > kRuleMax) {
       return invalid(fmt::format(
           "invalid rule '{}': use last=N, hours=N, daily=N, weekly=N or monthly=N with N in 1..{}",

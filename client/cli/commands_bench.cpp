@@ -193,8 +193,9 @@ void parse_mix(const std::string& text, Config* config) {
     const std::string part = text.substr(begin, comma - begin);
     const size_t equal = std::min(part.find('='), part.size());
     const auto name = std::find(bench::kOperationNames.begin(), bench::kOperationNames.end(),
-                                part.substr(0, equal));
-    const auto percent = sdk::parse_number<uint32_t>(part.substr(std::min(equal + 1, part.size())));
+                                sdk::trim(part.substr(0, equal)));
+    const auto percent =
+        sdk::parse_number<uint32_t>(sdk::trim(part.substr(std::min(equal + 1, part.size()))));
     good = name != bench::kOperationNames.end() && percent && *percent <= 100;
     if (good) {
       auto& slot = config->percent[static_cast<size_t>(name - bench::kOperationNames.begin())];

@@ -5,6 +5,8 @@
 #include <map>
 #include <set>
 
+#include <kvstore/sdk/text/ascii.hpp>
+
 #include <fmt/format.h>
 
 #include "cert/directory.hpp"
@@ -28,7 +30,7 @@ cert::Subject parse_node(const std::string& text) {
   };
   for (size_t begin = equal + 1; begin <= text.size();) {
     const size_t comma = std::min(text.find(',', begin), text.size());
-    add(text.substr(begin, comma - begin));
+    add(std::string(sdk::trim(text.substr(begin, comma - begin))));
     begin = comma + 1;
   }
   for (const char* host : {"localhost", "127.0.0.1", "::1"}) add(host);

@@ -105,10 +105,12 @@ void add_security_options(CLI::App& app, SecurityOptions& security) {
       ->excludes(password);
 }
 
-// Applies the server's rule to each path of `app` and its commands, and drops a final CR from the
-// values that may come from a variable.
+// Applies the server's rule to each path of `app` and its commands, drops a final CR from the
+// values that may come from a variable, and trims the items of lists.
 void add_input_rules(CLI::App& app, std::vector<std::string>* warnings) {
   for (CLI::Option* option : app.get_options()) {
+    if (option->get_delimiter() == ',')
+      option->transform([](const std::string& item) { return std::string(sdk::trim(item)); });
     const std::string type = option->get_type_name();
     const bool is_path =
         type == "PATH" || type == "FILE" || type == "DIR" || option->get_name() == "FILE";
