@@ -89,6 +89,10 @@ std::string check_lease_id(const std::string& text) {
   return in_range ? "" : "'" + text + "' is not in 1.." + std::to_string(kMax);
 }
 
+std::string check_lease_id_or_zero(const std::string& text) {
+  return text == "0" ? "" : check_lease_id(text);
+}
+
 std::string check_keyspace_name(const std::string& text) {
   if (sdk::is_keyspace_name(text)) return "";
   return "'" + escape(text) + "' is not the name of a keyspace: " + sdk::kKeyspaceNameRule;
@@ -104,6 +108,15 @@ std::string check_auth_name(const std::string& text) {
 void add_auth_name(CLI::App& app, const std::string& name, std::string& target,
                    const std::string& help) {
   app.add_option(name, target, help)->required()->check(check_auth_name)->type_name("");
+}
+
+CLI::Option* add_ttl(CLI::App& app, Options& options, std::chrono::milliseconds min,
+                     std::chrono::hours max, const std::string& help) {
+  const auto parse = [=, &ttl = options.lifetime.ttl](const std::string& text) {
+    if (parse_duration(text, 0ms) != 0ms) ttl = require_duration("--ttl", text, min, max);
+  };
+  return app.add_option_function<std::string>("--ttl", parse, help + "; 0: no expiry (default)")
+      ->type_name("DURATION");
 }
 
 CLI::Option* add_restore_target(CLI::App& app, Options& options) {

@@ -39,6 +39,7 @@ uint64_t require_time(const std::string& option, const std::string& text);
 // Validators for CLI::Option::check().  They return the error, or "" if `text` is valid.
 std::string check_whole_number(const std::string& text);
 std::string check_lease_id(const std::string& text);
+std::string check_lease_id_or_zero(const std::string& text);
 std::string check_keyspace_name(const std::string& text);
 std::string check_auth_name(const std::string& text);
 
@@ -73,6 +74,10 @@ CLI::Option* add_duration(CLI::App& app, const std::string& name, Target& target
   };
   return app.add_option_function<std::string>(name, parse, help)->type_name("DURATION");
 }
+
+// Adds --ttl, which also takes 0 for no expiry.
+CLI::Option* add_ttl(CLI::App& app, Options& options, std::chrono::milliseconds min,
+                     std::chrono::hours max, const std::string& help);
 
 // Adds an option that selects one of `choices` by name.  The current value is the default.
 template <typename Enum>

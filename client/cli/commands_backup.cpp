@@ -265,7 +265,7 @@ void add_backup_run_command(CLI::App& group, Options& options) {
   add_backup_destination(run, "--to", options);
   add_duration(run, "--base", given.base, 1s, 31 * 24h, "Time between base snapshots")
       ->default_str("6h");
-  add_duration(run, "--base-min", given.base_min, 1s, 31 * 24h,
+  add_duration(run, "--base-min", given.base_min, 0ms, 31 * 24h,
                "Least time between a base and the extra base after a change of users, roles or "
                "namespaces")
       ->default_str("5m");

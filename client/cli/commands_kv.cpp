@@ -15,6 +15,12 @@ client::Error missing_key() {
   return {client::ErrorKind::kNotFound, "not_found", "the key does not exist", 200};
 }
 
+// The HTTP API has no entity tag for a missing key.
+client::Condition condition_of(const Options& options) {
+  if (options.condition.mod_revision == 0u) return {std::nullopt, /*absent=*/true};
+  return options.condition;
+}
+
 void print_value(const std::string& value, Io& io) {
   print_bytes(value, io);
   io.out << '\n';
@@ -83,7 +89,7 @@ client::Result<client::PutResult> put_with_progress(const Options& options,
     progress.update(offset + count);
     return count;
   };
-  return client.put(options.key, watched, options.condition, options.lifetime, options.request);
+  return client.put(options.key, watched, condition_of(options), options.lifetime, options.request);
 }
 
 int delete_range(const Options& options, client::Client& client, Io& io) {
@@ -273,7 +279,7 @@ int run_list(const Options& options, client::Client& client, Io& io) {
 int run_delete(const Options& options, client::Client& client, Io& io) {
   if (options.dry_run) return preview_delete(options, client, io);
   if (options.all || !options.prefix.empty()) return delete_range(options, client, io);
-  const auto result = client.del(options.key, options.condition, options.request);
+  const auto result = client.del(options.key, condition_of(options), options.request);
   if (!result) return fail(options, io, result.error());
   if (result->deleted == 0) return fail(options, io, missing_key());
   if (options.format == Format::kJson) {
@@ -291,7 +297,7 @@ int run_delete(const Options& options, client::Client& client, Io& io) {
 
 void add_if_revision(CLI::App& app, Options& options) {
   add_number(app, "--if-revision", options.condition.mod_revision,
-             "Only if the key's current mod_revision is N");
+             "Only if the key's current mod_revision is N; 0: only if it does not exist");
 }
 
 void add_key_argument(CLI::App& app, Options& options) {
@@ -299,11 +305,11 @@ void add_key_argument(CLI::App& app, Options& options) {
 }
 
 void add_lifetime(CLI::App& app, Options& options) {
-  CLI::Option* ttl = add_duration(app, "--ttl", options.lifetime.ttl, kTtlMin, kTtlMax,
-                                  "Delete the key after this time, 100ms to 8760h");
-  app.add_option("--lease", options.lifetime.lease, "Delete the key when this lease ends")
+  CLI::Option* ttl =
+      add_ttl(app, options, kTtlMin, kTtlMax, "Delete the key after this time, 100ms to 8760h");
+  app.add_option("--lease", options.lifetime.lease, "Delete the key when this lease ends; 0: none")
       ->transform(without_leading_zeros)
-      ->check(check_lease_id)
+      ->check(check_lease_id_or_zero)
       ->excludes(ttl)
       ->type_name("ID");
 }

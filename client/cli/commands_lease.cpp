@@ -135,9 +135,9 @@ void add_lease_commands(CLI::App& app, Options& options) {
                "Lifetime without a keepalive, 100ms to 365d")
       ->required()
       ->type_name("");
-  grant.add_option("--id", options.lease_id, "Lease id (default: chosen by the server)")
+  grant.add_option("--id", options.lease_id, "Lease id; 0: chosen by the server (default)")
       ->transform(without_leading_zeros)
-      ->check(check_lease_id)
+      ->check(check_lease_id_or_zero)
       ->type_name("ID");
   CLI::App& keepalive = add_command(lease, options, "keepalive", run_lease_keepalive,
                                     "Renew a lease periodically until interrupted");

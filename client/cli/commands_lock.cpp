@@ -109,7 +109,7 @@ class Lock {
     const auto on_wait = [this, &loop = loop_](const client::LockContender& before) {
       loop.post([this, holder = before.value] {
         if (io_.progress) io_.err << "waiting for " << escape(holder) << '\n' << std::flush;
-        if (!wait_until_ && options_.wait.count() != 0) wait_until_ = Clock::now() + options_.wait;
+        if (!wait_until_ && options_.wait) wait_until_ = Clock::now() + *options_.wait;
       });
     };
     const std::string value = options_.has_value ? options_.value : describe_self();
@@ -297,8 +297,8 @@ int show_leader(const Options& options, client::Client& client, Io& io) {
 void add_lock_options(CLI::App& lock, Options& options) {
   add_duration(lock, "--ttl", options.lifetime.ttl, kTtlMin, kTtlMax,
                "How long the lock outlives a disconnected holder, 100ms to 8760h (default: 15s)");
-  add_duration(lock, "--wait", options.wait, 1ms, kTtlMax,
-               "Maximum time to wait for the lock, 1ms to 8760h (default: no limit)");
+  add_duration(lock, "--wait", options.wait, 0ms, kTtlMax,
+               "Maximum time to wait for the lock, up to 8760h; 0: try once (default: no limit)");
   lock.footer(
       "KVSTORE_LOCK_KEY and KVSTORE_LOCK_REVISION are set in the command's environment.  The\n"
       "revision increases with each holder.  If the lock is lost, the command receives SIGTERM,\n"

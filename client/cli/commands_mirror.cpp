@@ -323,7 +323,7 @@ void add_mirror_commands(CLI::App& app, Options& options) {
   CLI::App& planned = add_mirror_command(group, options, "switch", run_mirror_switch,
                                          "Make the standby the primary, and lose nothing");
   add_source_and_standby(planned, given);
-  add_duration(planned, "--wait", given.wait, 1ms, 24h,
+  add_duration(planned, "--wait", given.wait, 0ms, 24h,
                "How long to wait for etcd's writers to stop")
       ->default_str("1m")
       ->needs("--from-etcd");

@@ -136,12 +136,12 @@ struct Options {
   uint64_t lease_id = 0;                  // lease commands; for grant, 0 lets the server choose
   bool once = false;                      // lease keepalive: renew only once
   std::vector<std::string> command_line;  // lock, elect, watch: the command and its arguments
-  std::chrono::milliseconds wait{0};      // lock: time to wait for the lock; 0: no limit
-  bool keep_existing = false;             // import: do not overwrite existing keys
-  uint64_t skip = 0;                      // import: number of leading entries to skip
-  std::string prefix;                     // delete: all keys with this prefix; namespace
-  bool all = false;                       // list: as a stream; delete: every key
-  uint64_t revision = 0;                  // compact; 0: the newest
+  std::optional<std::chrono::milliseconds> wait;  // lock; unset: no limit
+  bool keep_existing = false;                     // import: do not overwrite existing keys
+  uint64_t skip = 0;                              // import: number of leading entries to skip
+  std::string prefix;                             // delete: all keys with this prefix; namespace
+  bool all = false;                               // list: as a stream; delete: every key
+  uint64_t revision = 0;                          // compact; 0: the newest
   client::ReadOptions read;
   client::RequestId request;  // writes: the request id; empty: a random one
   bool request_ids = true;    // false: send no request id

@@ -37,3 +37,22 @@ def test_spaces_in_lists():
         cli("backup prune --from . --keep 'last=2, daily = 7' --dry-run", 5)
         assert "has no backups" in cli.err
         equal(check_config(cli, "--log-level", "info, raft = debug").returncode, 0)
+
+
+def test_zero():
+    for protocol in "grpc", "http":
+        with server(protocol) as cli:
+            cli("put k first --if-revision 0")
+            for line in "put k second", "delete k", "delete k --dry-run", "delete missing":
+                cli(line + " --if-revision 0", 1)
+            equal(cli("get k"), "first\n")
+            cli.each("put k v --ttl 0", "put l v --lease 0", "lease grant 1h --id 0")
+            equal([item[3:] for item in cli.state()], [[None, None]] * 2)
+            equal(cli("lock door --wait 0 -- echo free"), "free\n")
+            with cli.start("elect door me") as leader:
+                leader.receive()
+                equal(cli("lock door --wait 0 -- echo free", 124), "")
+                cli("elect door other --wait 0s", 124)
+    with server() as cli:
+        cli.each("user add ada --no-password", "key create ada --ttl 0")
+        assert "expires never" in cli.err

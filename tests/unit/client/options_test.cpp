@@ -150,7 +150,7 @@ TEST_CASE("leases and TTLs") {
        std::vector<std::vector<std::string>>{{"put", "k", "v", "--ttl", "99ms"},
                                              {"put", "k", "v", "--ttl", "8761h"},
                                              {"put", "k", "v", "--ttl", "1s", "--lease", "7"},
-                                             {"put", "k", "v", "--lease", "0"},
+                                             {"lease", "get", "0"},
                                              {"put", "k", "v", "--lease", "9223372036854775808"},
                                              {"put", "k", "v", "--lease", "-1"},
                                              {"delete", "k", "--ttl", "1s"},
