@@ -57,7 +57,8 @@ std::chrono::milliseconds require_duration(const std::string& option, const std:
   if (const auto duration = parse_duration(text, min, max)) return *duration;
   reject(option, text,
          fmt::format("is not a duration from {}ms to {}h, such as {}{}", min.count(), max.count(),
-                     min <= 500ms ? "500ms or 2s" : "30s or 12h", sdk::duration_hint(text)));
+                     min <= 500ms ? "500ms or 2s" : "30s or 12h",
+                     sdk::has_unit(text) ? sdk::duration_hint(text) : kDurationUnitHelp));
 }
 
 uint64_t require_time(const std::string& option, const std::string& text) {
@@ -115,7 +116,9 @@ CLI::Option* add_ttl(CLI::App& app, Options& options, std::chrono::milliseconds 
   const auto parse = [=, &ttl = options.lifetime.ttl](const std::string& text) {
     if (parse_duration(text, 0ms) != 0ms) ttl = require_duration("--ttl", text, min, max);
   };
-  return app.add_option_function<std::string>("--ttl", parse, help + "; 0: no expiry (default)")
+  return app
+      .add_option_function<std::string>("--ttl", parse,
+                                        help + "; 0: no expiry (default)" + kDurationUnitHelp)
       ->type_name("DURATION");
 }
 

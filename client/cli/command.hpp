@@ -18,6 +18,8 @@ using namespace std::chrono_literals;
 inline constexpr const char* kProgram = "kvstore-client";
 inline constexpr std::chrono::milliseconds kTtlMin = 100ms;
 inline constexpr std::chrono::hours kTtlMax = 365 * 24h;
+inline constexpr const char* kDurationUnitHelp = "; a number without a unit is in seconds";
+inline constexpr const char* kSizeUnitHelp = "; a number without a unit is in bytes";
 
 // Adds a command that `handler` runs.  To check combinations of options, set the callback() of the
 // result.  It is called once all options are parsed.
@@ -62,7 +64,7 @@ CLI::Option* add_size(CLI::App& app, const std::string& name, Target& target,
   const auto parse = [name, &target](const std::string& text) {
     target = require_size(name, text);
   };
-  return app.add_option_function<std::string>(name, parse, help)->type_name("SIZE");
+  return app.add_option_function<std::string>(name, parse, help + kSizeUnitHelp)->type_name("SIZE");
 }
 
 template <typename Target>
@@ -72,7 +74,8 @@ CLI::Option* add_duration(CLI::App& app, const std::string& name, Target& target
   const auto parse = [=, &target](const std::string& text) {
     target = require_duration(name, text, min, max);
   };
-  return app.add_option_function<std::string>(name, parse, help)->type_name("DURATION");
+  return app.add_option_function<std::string>(name, parse, help + kDurationUnitHelp)
+      ->type_name("DURATION");
 }
 
 // Adds --ttl, which also takes 0 for no expiry.

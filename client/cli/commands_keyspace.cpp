@@ -246,11 +246,11 @@ void add_settings(CLI::App& command, client::KeyspaceSettings& settings) {
       ->check(CLI::IsMember({"configured", "recent", "until_compacted"}))
       ->type_name("NAME");
   add_number(command, "--history-keep-revisions", settings.history_keep_revisions,
-             "Like history.keep_revisions; implies recent");
+             "Keep this many revisions; implies recent");
   add_duration(command, "--history-keep-time", settings.history_keep_time, 0ms, kTtlMax,
-               "Like history.keep_ms; implies recent");
+               "Keep the changes of this time, such as 1h or 7d; implies recent");
   add_size(command, "--history-bytes-max", settings.history_bytes_max,
-           "Like history.bytes_max; implies recent");
+           "Maximum size of the history, such as 1GiB; implies recent");
 }
 
 }  // namespace

@@ -4,6 +4,9 @@
 
 #include <kvstore/sdk/text/duration.hpp>
 #include <kvstore/sdk/text/host_port.hpp>
+#include <kvstore/sdk/text/size.hpp>
+
+#include <fmt/format.h>
 
 #include "arguments.hpp"
 #include "base/commit.hpp"
@@ -13,6 +16,7 @@
 #include "grpc/transport.hpp"
 #include "help.hpp"
 #include "host/user_path.hpp"
+#include "progress.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -134,6 +138,26 @@ std::string command_of(const CLI::App& app) {
   return chosen.front()->get_name() + (below.empty() ? "" : " " + below);
 }
 
+// Says how the durations and sizes without a unit were understood.  So that ordinary scripts stay
+// quiet, only a terminal is told about a size, or about a duration of up to a minute.
+void explain_units(const CLI::App& app, bool is_terminal, std::vector<std::string>* notes) {
+  for (const CLI::Option* option : app.get_options()) {
+    if (option->count() == 0 || sdk::has_unit(option->results().back())) continue;
+    const std::string& number = option->results().back();
+    const std::string start = option->get_name() + " " + number + " is in ";
+    const uint64_t ms = sdk::parse_duration_ms(number, UINT64_MAX).value_or(0);
+    if (option->get_type_name() == "DURATION" && ms > (is_terminal ? 0 : 60'000)) {
+      const double days = static_cast<double>(ms) / 86'400'000;
+      notes->push_back(start + "seconds: " + seconds_text(ms) +
+                       (days < 2 ? "" : fmt::format(", or {:.1f} days", days)));
+    }
+    const uint64_t bytes = sdk::parse_size_bytes(number).value_or(0);
+    if (option->get_type_name() == "SIZE" && is_terminal && bytes != 0)
+      notes->push_back(start + "bytes: " + format_bytes(bytes));
+  }
+  for (const CLI::App* command : app.get_subcommands()) explain_units(*command, is_terminal, notes);
+}
+
 // These go to the keyspace "default", so that they also work while KVSTORE_KEYSPACE is set.
 // Changes of members do not: their user could mean the replicas, so the server must refuse them.
 bool concerns_cluster(const std::string& command) {
@@ -198,7 +222,7 @@ std::optional<std::chrono::milliseconds> parse_duration(std::string_view text,
 }
 
 std::variant<Options, int> parse_options(int argc, const char* const* argv, std::ostream& out,
-                                         std::ostream& err) {
+                                         std::ostream& err, bool err_is_terminal) {
   CLI::App app("Command-line client for a kvstore cluster.", kProgram);
   Options options;
   std::string shell;
@@ -247,6 +271,7 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
         << (command.empty() ? "" : " ") << command << " --help'.\n";
     return kExitUsage;
   }
+  explain_units(app, err_is_terminal, &warnings);
   for (const std::string& warning : warnings) err << kProgram << ": " << escape(warning) << '\n';
   if (options.handler == nullptr) {
     out << completion_script(app, shell);

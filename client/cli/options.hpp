@@ -186,6 +186,6 @@ std::optional<std::chrono::milliseconds> parse_duration(
 // printing help, the version or a completion script to `out`, and 2 after printing a usage error to
 // `err`.
 std::variant<Options, int> parse_options(int argc, const char* const* argv, std::ostream& out,
-                                         std::ostream& err);
+                                         std::ostream& err, bool err_is_terminal = false);
 
 }  // namespace kvstore::cli

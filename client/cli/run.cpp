@@ -113,7 +113,7 @@ int print_json_text(const Options& options, Io& io, const std::string& text) {
 }
 
 int run(int argc, const char* const* argv, Io& io) {
-  auto parsed = parse_options(argc, argv, io.out, io.err);
+  auto parsed = parse_options(argc, argv, io.out, io.err, io.progress);
   if (const int* code = std::get_if<int>(&parsed)) return *code;
   Options& options = std::get<Options>(parsed);
   if (const auto error = load_credentials(&options, io)) return fail(options, io, *error);

@@ -56,3 +56,20 @@ def test_zero():
     with server() as cli:
         cli.each("user add ada --no-password", "key create ada --ttl 0")
         assert "expires never" in cli.err
+
+
+def test_numbers_without_a_unit():
+    with server() as cli:
+        cli("keyspace create a --history-keep-time 3600000")
+        assert "--history-keep-time 3600000 is in seconds: 1000h 0m, or 41.7 days" in cli.err
+        cli("put k v --ttl 5000")
+        assert "--ttl 5000 is in seconds: 1h 23m" in cli.err
+        for line in "put k v --ttl 60", "put k v --ttl 2h", "namespace put a --bytes-max 2048":
+            cli(line)
+            equal(cli.err, "")
+        assert "is in seconds: 30.0s" in cli.on_terminal("put k v --ttl 30", term="xterm")
+        assert "is in bytes: 2.0 KiB" in cli.on_terminal("keyspace update a --bytes-max 2048", term="xterm")
+        cli("bench --duration 5000", 2)
+        assert "in seconds" in cli.err
+        for command in "keyspace update", "lease grant", "key create", "lock", "backup run", "cert init":
+            assert "without a unit is in seconds" in " ".join(cli(command + " --help").split()), command
