@@ -41,17 +41,26 @@ export function fromHex(text) {
 
 const escapeAll = (bytes) => bytes.replace(/[^]/g, (byte) => `\\x${hexPair(byte)}`);
 
+// Visible ASCII other than the backslash has no escape, so C:\x64 is ordinary text.
+const ESCAPE = /\\x([0189a-f][\da-f]|20|5c|7f)/gi;
+
 /** Returns a name for display, with \xNN for invalid and invisible bytes. */
 export function showName(bytes) {
   return bytes
-    .replace(/\\(?=x[\da-f]{2})/gi, escapeAll)
+    .replace(ESCAPE, (escape) => escapeAll("\\") + escape.slice(1))
     .replace(/[\xc0-\xff][\x80-\xbf]*|[\x80-\xbf]/g, (run) => toText(run) ?? escapeAll(run))
     .replace(/[\p{Cc}\p{Cf}]|[^\S ]|^ | (?= |$)/gu, (blank) => escapeAll(fromText(blank)));
 }
 
 /** The inverse of showName(). */
 export function parseName(text) {
-  return fromText(text).replace(/\\x([\da-f]{2})/gi, (_, digits) => fromHexPair(digits));
+  return fromText(text).replace(ESCAPE, (_, digits) => fromHexPair(digits));
+}
+
+/** Returns a typed name with <NN> for each escape, except one that only keeps \x as text. */
+export function markEscapes(text) {
+  return text.replace(ESCAPE,
+    (escape, digits, at) => (text.startsWith("\\x5cx", at) ? escape : `<${digits}>`));
 }
 
 export const percentEncode = (bytes) => bytes.replace(/[^\w.~-]/g, (byte) => `%${hexPair(byte)}`);

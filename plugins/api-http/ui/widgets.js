@@ -1,6 +1,6 @@
 // Small views that several pages use. A `tone` is "good", "warn", "bad" or "info".
 
-import { showName } from "./bytes.js";
+import { fromText, markEscapes, showName } from "./bytes.js";
 import { h } from "./dom.js";
 import { duration } from "./format.js";
 import { icon } from "./icons.js";
@@ -68,6 +68,13 @@ export function liveBadge(live) {
 export function notice(tone, ...content) {
   return h("div.notice", { class: tone, role: tone === "bad" ? "alert" : "status" },
     icon(tone), h("div", content));
+}
+
+/** Shows how parseName() will read `state[name]`, unless that is as typed. */
+export function escapeNotice(state, name) {
+  const marked = markEscapes(state[name]);
+  return marked !== state[name] && notice("warn", h("p", t.hasEscapes, h("code", marked)),
+    button(t.useAsTyped, () => (state[name] = showName(fromText(state[name])))));
 }
 
 export function errorNotice(error) {

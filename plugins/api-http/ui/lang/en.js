@@ -183,6 +183,7 @@ export default {
   theirChange: "Their change", yourChange: "Your change", keepEditing: "Keep editing",
   takeTheirs: "Take theirs", saveMine: "Save mine over theirs", merge: "Merge in the editor",
   merged: "Both changes are merged. Check the result, then save.",
+  hasEscapes: "Each \\xNN stands for one byte: ", useAsTyped: "Use as plain text",
   markersRemain: "The changes overlap. Edit the lines from <<<<<<< to >>>>>>>, then save.",
 
   // History and watch

@@ -180,6 +180,7 @@ export default {
   theirChange: "对方的更改", yourChange: "你的更改", keepEditing: "继续编辑",
   takeTheirs: "采用对方的", saveMine: "用我的覆盖", merge: "在编辑器中合并",
   merged: "已合并双方的更改，请检查后保存。",
+  hasEscapes: "每个 \\xNN 代表一个字节：", useAsTyped: "按普通文本处理",
   markersRemain: "更改有冲突。请修改 <<<<<<< 到 >>>>>>> 的各行后保存。",
 
   // History and watch

@@ -3,8 +3,8 @@
 import { codeEditor } from "../code.js";
 import { hasConflictMarkers, merge } from "../diff.js";
 import {
-  action, button, cached, confirmDiscard, diffView, errorNotice, expiry, field, focus, form,
-  fromHex, fromText, h, hexLines, indentJson, input, isJson, looksLikeYaml, notice, number,
+  action, button, cached, confirmDiscard, diffView, errorNotice, escapeNotice, expiry, field, focus,
+  form, fromHex, fromText, h, hexLines, indentJson, input, isJson, looksLikeYaml, notice, number,
   openDialog, parseName, put, read, readableText, segments, select, showName, t, toast,
 } from "./shared.js";
 
@@ -139,6 +139,7 @@ function formView(draft, task, save, cancel) {
   return form({ class: "card", onkeydown }, save,
     isNew && h("div.card-head", field(t.name, input(draft, "name",
       { required: true, created: focus, class: "mono" }))),
+    isNew && escapeNotice(draft, "name"),
     h("div.card-head",
       segments(t.editAs, { text: t.text, hex: t.hex }, draft.codec.format,
         (format) => task.run(() => changeFormat(draft, format))),

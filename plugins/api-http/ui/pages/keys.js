@@ -3,10 +3,10 @@
 import { countdown } from "../ttl.js";
 import { askToDeleteAll, askToImport, exportFolder, folderReport } from "./folder.js";
 import {
-  action, breadcrumbs, button, bytesField, empty, errorNotice, focus, form, fromText, get, go, h,
-  icon, iconButton, input, link, list, liveBadge, loading, mayPrefix, mayWriteAny, nameLink, number,
-  pageHead, pager, parentOf, parseName, preview, readableRanges, redraw, repeat, select, showName,
-  size, sleep, t, table, toText,
+  action, breadcrumbs, button, bytesField, empty, errorNotice, escapeNotice, focus, form, fromText,
+  get, go, h, icon, iconButton, input, link, list, liveBadge, loading, mayPrefix, mayWriteAny,
+  nameLink, number, pageHead, pager, parentOf, parseName, preview, readableRanges, redraw, repeat,
+  select, showName, size, sleep, t, table, toText,
 } from "./shared.js";
 
 const PAGE_ITEMS = 200;
@@ -181,6 +181,7 @@ export function keysPage({ subject: prefix, query, signal }) {
     errorNotice(task.error),
     folderReport(),
     toolbar(prefix, query, entry, search),
+    escapeNotice(entry, "target"),
     h("div.card", resultView(prefix, query, state, cursors, turn, expiry)),
   ];
   return { title: folder, view };

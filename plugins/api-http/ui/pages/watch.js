@@ -2,8 +2,8 @@
 
 import { changeBadge } from "./history.js";
 import {
-  author, button, checkbox, clock, dateTime, empty, errorNotice, form, go, h, icon, iconButton,
-  input, link, liveBadge, notice, number, oldestRevision, pageHead, parseName, preview,
+  author, button, checkbox, clock, dateTime, empty, errorNotice, escapeNotice, form, go, h, icon,
+  iconButton, input, link, liveBadge, notice, number, oldestRevision, pageHead, parseName, preview,
   readableRanges, showName, t, table, watch,
 } from "./shared.js";
 
@@ -79,6 +79,7 @@ export function watchPage({ subject: prefix, query, signal }) {
           { "aria-label": t.prefix, placeholder: t.watchPrefix, "data-shortcut": "/" }),
         iconButton(t.watchThis, "arrow", null)),
       checkbox(t.includePast, Boolean(past), open)),
+    escapeNotice(entry, "prefix"),
     state.watch.hasGap && notice("warn", t.gap),
     h("div.card", body()),
   ];

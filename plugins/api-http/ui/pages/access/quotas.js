@@ -1,8 +1,8 @@
 // The namespaces: prefixes with a quota, and their usage.
 
 import {
-  badge, bytesField, field, get, h, input, link, nameLink, number, openDialog, parseName, request,
-  showName, size, t,
+  badge, bytesField, escapeNotice, field, get, h, input, link, nameLink, number, openDialog,
+  parseName, request, showName, size, t,
 } from "../shared.js";
 import { addButton, deleteButton, pathOf, rowButton, tablePage } from "./frame.js";
 
@@ -27,6 +27,7 @@ function askToSave(old) {
   const shown = { ...entry };
   const body = () => [
     !old && field(t.prefix, input(entry, "prefix", { required: true, class: "mono" })),
+    !old && escapeNotice(entry, "prefix"),
     field(t.keysMax, input(entry, "keys", { inputmode: "numeric", placeholder: t.noLimit })),
     field(t.bytesMax, input(entry, "bytes", { placeholder: t.noLimit })),
   ];

@@ -1,8 +1,8 @@
 // The list of roles, and one role with its permissions.
 
 import {
-  button, facts, field, fromText, get, go, h, input, link, number, openDialog, parseName, request,
-  select, showName, t, toPermission, toText,
+  button, escapeNotice, facts, field, fromText, get, go, h, input, link, number, openDialog,
+  parseName, request, select, showName, t, toPermission, toText,
 } from "../shared.js";
 import {
   addButton, authPath, choices, deleteButton, isAdmin, tablePage, withChanges,
@@ -40,7 +40,9 @@ function askToGrant(role) {
     field(t.appliesTo, select(entry, "kind", kinds)),
     entry.kind !== "all" && field(entry.kind === "start" ? t.rangeStart : kinds[entry.kind],
       input(entry, "first", { required: true, class: "mono" })),
-    entry.kind === "start" && field(t.rangeEnd, input(entry, "end", { class: "mono" })),
+    entry.kind !== "all" && escapeNotice(entry, "first"),
+    entry.kind === "start" &&
+      [field(t.rangeEnd, input(entry, "end", { class: "mono" })), escapeNotice(entry, "end")],
     choices(t.access, Object.entries(t.accessNames), access),
   ];
   async function run() {
