@@ -73,3 +73,15 @@ def test_numbers_without_a_unit():
         assert "in seconds" in cli.err
         for command in "keyspace update", "lease grant", "key create", "lock", "backup run", "cert init":
             assert "without a unit is in seconds" in " ".join(cli(command + " --help").split()), command
+
+
+def test_a_port_without_a_host():
+    with server() as cli:
+        port = cli.node.http_port
+        for flag in ("--bind-address=", "--advertise-address=", "--http-address=", "--metrics-address=",
+                     "--peers=", "--initial-members=n="):
+            message = check_config(cli, f"{flag}{port}").stderr
+            assert f"the host is missing: write HOST:{port}" in message, (flag, message)
+        for line, code in ((f"mirror status --to {port}", 2), (f"backup run --to b --metrics {port}", 5)):
+            cli(line, code)
+            assert "the host is missing" in cli.err, (line, cli.err)

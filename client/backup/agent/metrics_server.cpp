@@ -1,5 +1,7 @@
 #include "backup/agent/metrics_server.hpp"
 
+#include <kvstore/sdk/text/host_port.hpp>
+
 #include <Poco/Net/HTTPRequestHandler.h>
 #include <Poco/Net/HTTPServer.h>
 #include <Poco/Net/HTTPServerRequest.h>
@@ -72,7 +74,9 @@ Result<std::unique_ptr<MetricsServer>> MetricsServer::start(const std::string& a
     socket.listen();
     return {std::make_unique<PocoMetricsServer>(socket, render)};
   } catch (const Poco::Exception& error) {
-    return invalid("cannot listen on '" + address + "' (" + error.displayText() +
+    std::string reason;
+    if (sdk::parse_host_port(address, &reason)) reason = error.displayText();
+    return invalid("cannot listen on '" + address + "' (" + reason +
                    "): give --metrics a free HOST:PORT");
   }
 }

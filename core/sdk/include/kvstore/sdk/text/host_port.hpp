@@ -46,6 +46,8 @@ inline std::optional<HostPort> parse_host_port(std::string_view text,
   };
   if (const size_t scheme = text.find("://"); scheme != text.npos)
     return fail("remove " + std::string(text.substr(0, scheme)) + "://, because this is not a URL");
+  if (parse_number<uint16_t>(text))
+    return fail("the host is missing: write HOST:" + std::string(text));
   const size_t colon = text.rfind(':');
   if (colon == text.npos || text.ends_with(']')) return fail("the port is missing");
   std::string_view host = text.substr(0, colon);
