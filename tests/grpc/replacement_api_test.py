@@ -140,8 +140,16 @@ def test_the_owner_revokes_a_lease_of_any_size():
         with fails("PERMISSION_DENIED"):
             owner.lease.LeaseRevoke(ID=lease)
         equal(root.kv.DeleteRange(key=b"z").deleted, 1)
-        owner.lease.LeaseRevoke(ID=lease)
-        equal(root.kv.Range(**prefix(b"a/"), count_only=True).count, 0)
+
+        def is_empty():
+            return root.kv.Range(**prefix(b"a/"), count_only=True).count == 0
+
+        # This takes a second of CPU time.  On a busy machine, it outlasts the server's limit for a
+        # call, and then continues.
+        if error := owner.lease.LeaseRevoke.future(ID=lease).exception():
+            equal(error.details(), "etcdserver: request timed out")
+            wait_for("the end of the revocation", is_empty)
+        assert is_empty()
 
 
 def test_the_list_of_leases_skips_those_that_are_not_shared():
