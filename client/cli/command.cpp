@@ -111,17 +111,6 @@ void add_auth_name(CLI::App& app, const std::string& name, std::string& target,
   app.add_option(name, target, help)->required()->check(check_auth_name)->type_name("");
 }
 
-CLI::Option* add_ttl(CLI::App& app, Options& options, std::chrono::milliseconds min,
-                     std::chrono::hours max, const std::string& help) {
-  const auto parse = [=, &ttl = options.lifetime.ttl](const std::string& text) {
-    if (parse_duration(text, 0ms) != 0ms) ttl = require_duration("--ttl", text, min, max);
-  };
-  return app
-      .add_option_function<std::string>("--ttl", parse,
-                                        help + "; 0: no expiry (default)" + kDurationUnitHelp)
-      ->type_name("DURATION");
-}
-
 CLI::Option* add_restore_target(CLI::App& app, Options& options) {
   app.callback([&options] {
     require(!options.data_dir.empty(), "--data-dir is empty");

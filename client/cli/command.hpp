@@ -78,10 +78,6 @@ CLI::Option* add_duration(CLI::App& app, const std::string& name, Target& target
       ->type_name("DURATION");
 }
 
-// Adds --ttl, which also takes 0 for no expiry.
-CLI::Option* add_ttl(CLI::App& app, Options& options, std::chrono::milliseconds min,
-                     std::chrono::hours max, const std::string& help);
-
 // Adds an option that selects one of `choices` by name.  The current value is the default.
 template <typename Enum>
 CLI::Option* add_choice(CLI::App& app, const std::string& name, Enum& target,

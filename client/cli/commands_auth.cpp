@@ -120,7 +120,8 @@ void add_service_key_commands(CLI::App& app, Options& options) {
       ->check(check_auth_name)
       ->type_name("");
   create.add_option("--label", options.auth.label, "Its purpose")->type_name("TEXT");
-  add_ttl(create, options, 1s, 10 * kTtlMax, "Lifetime, 1s to 87600h");
+  add_duration(create, "--ttl", options.lifetime.ttl, 1s, 10 * kTtlMax,
+               "Lifetime, 1s to 87600h (default: no expiry)");
   add_command(key, options, "list", run_service_key_list, "List service keys")
       .add_option("USER", options.auth.name, "Their user (default: the current user; root: all)")
       ->check(check_auth_name)

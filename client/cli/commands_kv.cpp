@@ -305,8 +305,8 @@ void add_key_argument(CLI::App& app, Options& options) {
 }
 
 void add_lifetime(CLI::App& app, Options& options) {
-  CLI::Option* ttl =
-      add_ttl(app, options, kTtlMin, kTtlMax, "Delete the key after this time, 100ms to 8760h");
+  CLI::Option* ttl = add_duration(app, "--ttl", options.lifetime.ttl, kTtlMin, kTtlMax,
+                                  "Delete the key after this time, 100ms to 8760h");
   app.add_option("--lease", options.lifetime.lease, "Delete the key when this lease ends; 0: none")
       ->transform(without_leading_zeros)
       ->check(check_lease_id_or_zero)

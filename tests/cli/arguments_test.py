@@ -46,16 +46,14 @@ def test_zero():
             for line in "put k second", "delete k", "delete k --dry-run", "delete missing":
                 cli(line + " --if-revision 0", 1)
             equal(cli("get k"), "first\n")
-            cli.each("put k v --ttl 0", "put l v --lease 0", "lease grant 1h --id 0")
+            cli("put k v --ttl 0", 2)  # it could mean "never" or "now"
+            cli.each("put l v --lease 0", "lease grant 1h --id 0")
             equal([item[3:] for item in cli.state()], [[None, None]] * 2)
             equal(cli("lock door --wait 0 -- echo free"), "free\n")
             with cli.start("elect door me") as leader:
                 leader.receive()
                 equal(cli("lock door --wait 0 -- echo free", 124), "")
                 cli("elect door other --wait 0s", 124)
-    with server() as cli:
-        cli.each("user add ada --no-password", "key create ada --ttl 0")
-        assert "expires never" in cli.err
 
 
 def test_numbers_without_a_unit():

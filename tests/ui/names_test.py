@@ -22,7 +22,7 @@ def save_key(browser):
 
 
 def test_backslashes():
-    with Cluster(compatibility=None) as cluster, console(url_of(cluster[0]), "status of 404") as browser:
+    with Cluster() as cluster, console(url_of(cluster[0]), "status of 404") as browser:
         node = cluster[0]
         browser.go("#/new")
         browser.fill("Name", PLAIN)
