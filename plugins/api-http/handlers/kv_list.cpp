@@ -146,7 +146,7 @@ Response count_response(const Context& context, ListPlan plan, const Reader& rea
   } while (reader.scan(&plan.rest, true, kCountStep, kPageBytes, take));
   Response response;
   if (lines) {
-    response.content_type = kLines;
+    response.content_type = kLinesType;
     append_end_line(reader.revision(), count, "", &response.body);
     return response;
   }
@@ -162,7 +162,7 @@ Task<> handle_kv_list(Context& context, const Request& request, Exchange& exchan
   const Params params(request.query, {"prefix", "start", "end", "limit", "cursor", "keys_only",
                                       "count_only", "reverse", "separator", "contains", "in",
                                       "ignore_case", "counts", "preview", KVS_HTTP_READ_PARAMS});
-  const bool lines = request.accepts(kLines);
+  const bool lines = request.accepts(kLinesType);
   const bool count_only = params.boolean("count_only", false);
   kvs_call call = make_call(context, request, params);
   const uint64_t now_ns = context.host.now_ns();

@@ -32,7 +32,7 @@ struct ListPlan {
 
 // Total size of the keys and values in one page. This is 4 MiB in base64.
 inline constexpr uint64_t kPageBytes = 3 << 20;
-inline constexpr std::string_view kLines = "application/x-ndjson";
+inline constexpr std::string_view kLinesType = "application/x-ndjson";
 
 // Throws ApiError(503) if the deadline has passed.
 void check_deadline(const Context& context, uint64_t deadline_ns);

@@ -120,7 +120,7 @@ Task<> stream_list(Exchange& exchange, kvs_call call, kvs_read_options options, 
                    uint64_t search_ns) {
   api::LongRead read(exchange, options);
   Response response;
-  response.content_type = kLines;
+  response.content_type = kLinesType;
   response.more_bytes.reset();
   const auto begin = [&](const Reader& reader) {
     // Check this before the status is sent.
