@@ -31,20 +31,26 @@ set_source_date() {
   export SOURCE_DATE_EPOCH
 }
 
-# bootstrap_debian DIR [mmdebstrap options]: creates a root file system of Debian 12 in DIR, with this
-# machine's mirrors and proxy. Needs root.
+has_apt() { command -v apt-get >/dev/null && command -v dpkg-query >/dev/null; }
+
+# Prints the code name of this machine's Debian release, such as bookworm.
+this_debian() { sed -n 's/^VERSION_CODENAME=//p' /etc/os-release; }
+
+# bootstrap_debian CODENAME DIR [mmdebstrap options]: creates a root file system of that release in DIR,
+# with this machine's mirrors and proxy. Needs root.
 bootstrap_debian() {
-  local dir=$1 attempt log sources options
-  shift
+  local release=$1 dir=$2 attempt log sources options
+  shift 2
   # shellcheck disable=SC2016
   mapfile -t sources < <(apt-get indextargets --format 'deb $(REPO_URI) $(RELEASE) main' \
-    'Created-By: Packages' 'Origin: Debian' 'Component: main' | grep -E ' bookworm(-updates|-security)? ' | sort -u)
+    'Created-By: Packages' 'Origin: Debian' 'Component: main' |
+    sed -En "s/ $(this_debian)(-updates|-security)? / $release\1 /p" | sort -u)
   options=$(apt-config dump | grep -iE '^Acquire::(https?::|Check-)' || true)
   for attempt in 1 2 3; do
     rm -rf --one-file-system "$dir"
     # In its own mount namespace, an interrupted mmdebstrap leaves nothing mounted.
     log=$(unshare --mount mmdebstrap --mode=root --aptopt="$options"'
-      Acquire::Retries "5"; Acquire::Languages "none";' "$@" bookworm "$dir" "${sources[@]}" 2>&1 </dev/null) && return
+      Acquire::Retries "5"; Acquire::Languages "none";' "$@" "$release" "$dir" "${sources[@]}" 2>&1 </dev/null) && return
     complain "attempt $attempt of mmdebstrap failed: $(tail -n 20 <<<"$log")"
   done
   die 1 "cannot create the root file system; check that 'apt-get update' works"

@@ -1,4 +1,5 @@
-"""Runs programs, and installs the linters that Debian 12 lacks or has only in an old version."""
+"""Runs programs, and installs the linters that Debian lacks or has in another version."""
+import fcntl
 import os
 import shutil
 import subprocess
@@ -9,6 +10,7 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 TOOLS = ROOT / "build-lint"
 
+CLANG_FORMAT = "14.0.6"  # each version formats differently
 RUFF = "0.17.8"
 # For bindings/python: what it imports, and a mypy that understands them.
 PYTHON_PACKAGES = ["aiohttp==3.14.5", "pytest==9.2.0", "mypy==2.5.0"]
@@ -42,12 +44,15 @@ def installed(name: str, version: str, install: Callable[[Path], object]) -> Pat
     """Returns the folder of a tool.  Fills it first, unless it has this version."""
     folder = TOOLS / name
     stamp = folder / "installed-version"
-    if not stamp.exists() or stamp.read_text() != version:
-        print(f"Installing {name} into {folder}", flush=True)
-        shutil.rmtree(folder, ignore_errors=True)
-        folder.mkdir(parents=True)
-        install(folder)
-        stamp.write_text(version)
+    TOOLS.mkdir(exist_ok=True)
+    with (TOOLS / f"{name}.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # tests that run in parallel need the same tools
+        if not stamp.exists() or stamp.read_text() != version:
+            print(f"Installing {name} into {folder}", flush=True)
+            shutil.rmtree(folder, ignore_errors=True)
+            folder.mkdir()
+            install(folder)
+            stamp.write_text(version)
     return folder
 
 
@@ -57,6 +62,10 @@ def virtual_environment(name: str, packages: list[str]) -> Path:
         output_of([folder / "bin/python", "-m", "pip", "install", *packages], folder)
 
     return installed(name, " ".join(packages), install)
+
+
+def clang_format() -> Path:
+    return virtual_environment("clang-format", [f"clang-format=={CLANG_FORMAT}"]) / "bin/clang-format"
 
 
 def ruff() -> Path:

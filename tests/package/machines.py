@@ -1,4 +1,4 @@
-"""Booted Debian 12 systems for the package tests, and the commands of the pages.  See README.md."""
+"""Booted Debian systems for the package tests, and the commands of the pages.  See README.md."""
 import contextlib
 import ctypes
 import os

@@ -1,4 +1,4 @@
-"""Goal: the packages work on a minimal Debian 12, from the installation to the purge.
+"""Goal: the packages work on a minimal Debian, from the installation to the purge.
 
 Method: boots one machine with systemd.  The steps share it, because booting and installing take most
 of the time.  The first and the last step are commands from docs/install.md.

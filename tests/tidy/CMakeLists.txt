@@ -3,7 +3,7 @@ kvs_test(tidy_test LABEL tidy SOURCES deploy_test.cpp layering_test.cpp document
 target_compile_definitions(tidy_test PRIVATE KVS_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 
 set(needs ${CMAKE_SOURCE_DIR}/tests/support/needs)
-add_test(NAME tidy.format COMMAND ${needs} clang-format ${CMAKE_CURRENT_SOURCE_DIR}/check-format)
+add_test(NAME tidy.format COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check-format)
 add_test(NAME tidy.scripts COMMAND ${needs} shellcheck ${CMAKE_CURRENT_SOURCE_DIR}/check-scripts)
 add_test(NAME tidy.alerts COMMAND ${needs} promtool promtool check rules ${CMAKE_SOURCE_DIR}/deploy/alerts.yml)
 add_test(NAME tidy.alerts-fire COMMAND ${needs} promtool promtool test rules ${CMAKE_CURRENT_SOURCE_DIR}/alerts_test.yml)
