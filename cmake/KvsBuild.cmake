@@ -54,10 +54,31 @@ if(KVS_SANITIZE)
   endif()
 endif()
 
-set(KVS_WARNINGS -Wall -Wextra -Wpedantic -Wconversion -Wshadow -Werror)
+# Every compiler release has new warnings, which must not stop a user's build.
+option(KVS_WERROR "Treat warnings as errors" OFF)
+set(KVS_WARNINGS -Wall -Wextra -Wpedantic -Wconversion -Wshadow)
+if(KVS_WERROR)
+  list(APPEND KVS_WARNINGS -Werror)
+endif()
 set(KVS_CXX_WARNINGS ${KVS_WARNINGS} -Wnon-virtual-dtor)
 if(CMAKE_UNITY_BUILD AND CMAKE_CXX_COMPILER_ID STREQUAL GNU) # gcc treats the included source files as headers
   list(APPEND KVS_CXX_WARNINGS -Wno-subobject-linkage)
+endif()
+
+# Each unit of a unity build parses and instantiates the same headers again.  Large units therefore
+# take the least CPU time, and small ones keep more cores busy.  The sizes divide each other, so a
+# missing #include shows with the smallest.
+set(KVS_UNIT_FILES "" CACHE STRING "Source files in a unit of a unity build; by default, chosen by the number of cores")
+include(ProcessorCount)
+ProcessorCount(cores)
+if(NOT KVS_UNIT_FILES STREQUAL "")
+  set(CMAKE_UNITY_BUILD_BATCH_SIZE ${KVS_UNIT_FILES})
+elseif(cores LESS_EQUAL 4)
+  set(CMAKE_UNITY_BUILD_BATCH_SIZE 28)
+elseif(cores LESS_EQUAL 12)
+  set(CMAKE_UNITY_BUILD_BATCH_SIZE 14)
+else()
+  set(CMAKE_UNITY_BUILD_BATCH_SIZE 7)
 endif()
 
 option(KVS_FUZZ "Build the libFuzzer program (clang)" OFF)
@@ -76,16 +97,16 @@ endfunction()
 
 # kvs_optimise_lightly(TARGET): -O1, which compiles a third faster than -O2.
 function(kvs_optimise_lightly target)
-  target_compile_options(${target} PRIVATE $<$<NOT:$<CONFIG:Debug>>:-O1>)
+  target_compile_options(${target} PRIVATE $<$<NOT:$<CONFIG:Debug,None>>:-O1>)
 endfunction()
 
-# kvs_warnings(TARGET): the project's warnings, as errors.  Not for generated code.
+# kvs_warnings(TARGET): the project's warnings.  Not for generated code.
 function(kvs_warnings target)
   target_compile_options(${target} PRIVATE
     $<$<COMPILE_LANGUAGE:CXX>:${KVS_CXX_WARNINGS}> $<$<COMPILE_LANGUAGE:C>:${KVS_WARNINGS}>)
 endfunction()
 
-# A unity build parses each header only once for each target, and gains nothing by precompiling it.
+# A unity build parses each header only once for each unit, and gains nothing by precompiling it.
 include(CMakeDependentOption)
 cmake_dependent_option(KVS_PRECOMPILE "Use precompiled headers" ON "NOT CMAKE_UNITY_BUILD" OFF)
 if(KVS_PRECOMPILE)
@@ -147,17 +168,18 @@ function(kvs_scale_timeout variable)
   endif()
 endfunction()
 
-# kvs_discover_tests(AREA PROGRAM target [ARGS ...] [ENV ...] [ALONE case...] PROPERTIES ...): one
-# CTest entry AREA.CASE for each case of a program that takes --list-test-cases and --test-case=NAME.
+# kvs_discover_tests(AREA PROGRAM target [ARGS ...] [ENV ...] [ALONE case...] [IN_TURN regex]
+# PROPERTIES ...): one CTest entry AREA.CASE for each case of a program that takes --list-test-cases
+# and --test-case=NAME.
 function(kvs_discover_tests area)
-  cmake_parse_arguments(ARG "" "PROGRAM" "ARGS;ENV;ALONE;PROPERTIES" ${ARGN})
+  cmake_parse_arguments(ARG "" "PROGRAM;IN_TURN" "ARGS;ENV;ALONE;PROPERTIES" ${ARGN})
   list(APPEND ARG_ENV TSAN_OPTIONS=suppressions='${CMAKE_SOURCE_DIR}/tests/support/tsan.supp')
   kvs_scale_timeout(ARG_PROPERTIES)
   set(script ${CMAKE_CURRENT_BINARY_DIR}/${area}_cases.cmake)
   file(GENERATE OUTPUT ${script} CONTENT "
     include([=[${CMAKE_CURRENT_FUNCTION_LIST_DIR}/KvsDiscoverTests.cmake]=])
     kvs_add_cases(${area} [=[$<TARGET_FILE:${ARG_PROGRAM}>;${ARG_ARGS}]=]
-      [=[${ARG_ENV}]=] [=[${ARG_PROPERTIES}]=] [=[${ARG_ALONE}]=])\n")
+      [=[${ARG_ENV}]=] [=[${ARG_PROPERTIES}]=] [=[${ARG_ALONE}]=] [=[${ARG_IN_TURN}]=])\n")
   set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES ${script})
 endfunction()
 

@@ -27,7 +27,7 @@ if(KVS_SANITIZE)
   target_compile_definitions(check_options INTERFACE KVS_CHECK_SANITIZED)
 endif()
 # The time is spent in the plugin, and -O2 takes twice as long to compile.
-target_compile_options(check_options INTERFACE $<$<NOT:$<CONFIG:Debug>>:-Og>)
+target_compile_options(check_options INTERFACE $<$<NOT:$<CONFIG:Debug,None>>:-Og>)
 if(KVS_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL GNU) # false warnings for instrumented code
   target_compile_options(check_options INTERFACE -Wno-maybe-uninitialized)
 endif()

@@ -4,6 +4,7 @@ kvs_library(kvstore_daemon SOURCES daemon.cpp notify.cpp salvage.cpp secrets.cpp
   LINK kvstore_host kvstore_runtime kvstore_tls PCH json)
 target_link_libraries(kvstore_daemon PRIVATE kvstore_commit Boost::headers nlohmann_json::nlohmann_json)
 target_compile_definitions(kvstore_daemon PRIVATE KVS_VERSION="${PROJECT_VERSION}")
+kvs_optimise_lightly(kvstore_daemon)
 
 # Adds a program from the current folder's main.cpp.
 function(kvs_add_daemon name library)

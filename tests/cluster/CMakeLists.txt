@@ -46,10 +46,10 @@ add_dependencies(cluster_test kvs_count_allocations)
 target_compile_definitions(cluster_test PRIVATE
   KVS_COUNT_ALLOCATIONS_LIBRARY="$<TARGET_FILE:kvs_count_allocations>")
 
-# Clusters run one at a time: two cores are too few for several elections at once.  COST starts them
-# first, so that the other tests run beside them.
-set(properties LABELS cluster TIMEOUT 600 RESOURCE_LOCK cluster COST 100 SKIP_RETURN_CODE 77)
-kvs_discover_tests(cluster PROGRAM cluster_test ALONE cost-per-request PROPERTIES ${properties})
+set(properties LABELS cluster TIMEOUT 600 PROCESSORS 2 COST 100 SKIP_RETURN_CODE 77)
+# The filled disks take several GiB of memory.
+kvs_discover_tests(cluster PROGRAM cluster_test ALONE cost-per-request IN_TURN ^filled-disks
+  PROPERTIES ${properties})
 
 add_test(NAME cluster.through-nginx COMMAND ${CMAKE_SOURCE_DIR}/tests/support/needs nginx
   ${CMAKE_CURRENT_SOURCE_DIR}/proxy/through-nginx nginx $<TARGET_FILE:kvstore-server>)

@@ -8,7 +8,7 @@ set_tests_properties(install.prefix PROPERTIES LABELS conformance FIXTURES_SETUP
 function(kvs_install_test name script)
   add_test(NAME install.${name} COMMAND ${CMAKE_COMMAND} -DPREFIX=${prefix} -DGENERATOR=${CMAKE_GENERATOR}
     -DWORK=${CMAKE_CURRENT_BINARY_DIR}/${name} ${ARGN} -P ${CMAKE_CURRENT_SOURCE_DIR}/${script})
-  set(properties LABELS conformance FIXTURES_REQUIRED installed TIMEOUT 600
+  set(properties LABELS conformance FIXTURES_REQUIRED installed TIMEOUT 600 PROCESSORS 2
     ENVIRONMENT TSAN_OPTIONS=suppressions='${CMAKE_SOURCE_DIR}/tests/support/tsan.supp')
   kvs_scale_timeout(properties)
   set_tests_properties(install.${name} PROPERTIES ${properties})
@@ -63,12 +63,13 @@ if(KVS_SANITIZE) # the remaining projects are built without the sanitizer
 endif()
 kvs_install_test(programs check_install.cmake -DCXX_FLAGS=-Werror)
 
-set(cluster LABELS conformance RESOURCE_LOCK cluster TIMEOUT 600)
+set(cluster LABELS conformance PROCESSORS 2 TIMEOUT 600)
 add_test(NAME install.guide COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/follow_guide.py ${prefix})
 set_tests_properties(install.guide PROPERTIES ${cluster} FIXTURES_REQUIRED installed)
 
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
-  kvs_install_test(clang-host clang_host.cmake -DSOURCE=${CMAKE_SOURCE_DIR} -DCC=clang -DCXX=clang++)
+  kvs_install_test(clang-host clang_host.cmake -DSOURCE=${CMAKE_SOURCE_DIR} -DCC=clang -DCXX=clang++
+    -DWERROR=${KVS_WERROR})
   set_tests_properties(install.clang-host PROPERTIES FIXTURES_SETUP clang COST 200 TIMEOUT 1800)
   foreach(plugins_and_folder "clang;." "gcc;mixed")
     list(POP_FRONT plugins_and_folder plugins folder)

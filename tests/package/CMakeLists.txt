@@ -11,4 +11,4 @@ set_tests_properties(package.build PROPERTIES FIXTURES_SETUP packages)
 set_tests_properties(package.prepare PROPERTIES FIXTURES_SETUP debian FIXTURES_REQUIRED packages)
 kvs_python_tests(package . ARGS files image PROPERTIES FIXTURES_REQUIRED packages COST 70)
 kvs_python_tests(booted . ARGS service cluster
-  PROPERTIES LABELS package FIXTURES_REQUIRED debian RESOURCE_LOCK product COST 70)
+  PROPERTIES LABELS package FIXTURES_REQUIRED debian PROCESSORS 2 COST 110)

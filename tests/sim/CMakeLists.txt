@@ -22,7 +22,7 @@ target_compile_definitions(sim_test PRIVATE
   KVS_SIM_REGRESSIONS="${CMAKE_CURRENT_SOURCE_DIR}/regressions.txt")
 kvs_warnings(sim_test)
 kvs_precompile(sim_test std)
-set(properties LABELS sim TIMEOUT 900)
+set(properties LABELS sim TIMEOUT 900 PROCESSORS 2)
 kvs_scale_timeout(properties)
 add_test(NAME sim.seeds COMMAND sim_test)
 add_test(NAME sim.revocation COMMAND sim_test --revocation)
