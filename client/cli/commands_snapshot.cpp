@@ -170,10 +170,21 @@ void print_member_table(const wire::SnapshotFileHeader& header, Io& io) {
   table.print(io.out, io.colours);
 }
 
+// Saving would replace such a file.  /dev/stdout is one even if it leads to a regular file.
+bool is_special_file(const fs::path& path) {
+  std::error_code ignored;
+  return fs::exists(path, ignored) && (!fs::is_regular_file(path, ignored) ||
+                                       fs::equivalent(path.parent_path(), "/dev", ignored));
+}
+
 int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
   const bool to_file = options.file != "-";
   if (!to_file && io.out_is_terminal)
     return fail_locally(options, io, "standard output is a terminal: redirect it, or name a file");
+  if (to_file && is_special_file(options.file)) {
+    return fail_locally(options, io,
+                        options.file + " is not a regular file; use - for standard output");
+  }
   std::error_code status;
   if (to_file && !options.force && fs::exists(options.file, status)) {
     return fail_locally(options, io, options.file + " already exists; use --force to replace it");

@@ -2,6 +2,7 @@
 
 Method: kvstore-client against a real server, with pipes and on a pseudo-terminal.
 """
+import os
 import subprocess
 
 from cli import server
@@ -37,6 +38,15 @@ def test_terminals_get_no_controls():
                            ("snapshot save -", 5), ("list --limit '\x1b[2J'", 2), ("get k '\x1b[2J'", 2)):
             text = cli.on_terminal(line, code)
             assert text.replace("\n", "").replace("\t", "").isprintable(), (line, text)
+
+
+def test_a_snapshot_replaces_only_a_file():
+    with server() as cli:
+        os.mkfifo(cli.dir / "pipe")
+        (cli.dir / "link").symlink_to("pipe")
+        for name in "pipe", "link":
+            cli(f"snapshot save {name} --force", 5)
+            assert "is not a regular file" in cli.err and (cli.dir / name).is_fifo()
 
 
 def test_wide_characters_align():
