@@ -243,7 +243,8 @@ class Import {
     ImportReader reader(in, rules_);
     auto error = reader.read([&](const ImportEntry& entry) {
       progress.update(reader.bytes());
-      if (reader.etcd_revision() != 0 && entry.lease == 0 && !options_.keep_existing)
+      const bool is_written = entry.number > options_.skip && entry.lease == 0;
+      if (reader.etcd_revision() != 0 && is_written && !options_.keep_existing)
         replaced_.push_back(kKeyHash(entry.key));
       return true;
     });
@@ -273,9 +274,10 @@ class Import {
     ImportReader reader(in, rules_);
     auto problem = reader.read([&](ImportEntry& entry) {
       progress.update(reader.bytes(), std::to_string(writer_.done()) + " entries done");
-      if (entry.number == 1 && !raise_revision(std::max(etcd_revision_, reader.etcd_revision())))
-        return false;
       if (entry.number <= options_.skip) return true;
+      if (entry.number == options_.skip + 1 &&
+          !raise_revision(std::max(etcd_revision_, reader.etcd_revision())))
+        return false;
       if (entry.flags != 0) ++flagged_;
       if (entry.lease == 0) return writer_.add(entry);
       ++leased_;

@@ -21,7 +21,7 @@ def test_other_keys_keep_their_history():
             assert "would be raised to 1000050" in cli.err
             cli.each("put own 1", "put own 2")
             for flags, keys in (("--keep-existing", [b"own"]), ("--keep-existing", [b"a"]),
-                                ("", [b"a", b"a", b"b"])):
+                                ("", [b"a", b"a", b"b"]), ("--skip 1", [b"own", b"a", b"b"])):
                 cli(f"import - {flags}", input=etcd_dump(50, *keys))
                 assert "other keys" in cli.err and "--revision 1000050" in cli.err, cli.err
                 equal(cli("get own --revision 2"), "1\n")
@@ -48,5 +48,5 @@ def test_skip_beyond_the_end():
         dump = etcd_dump(50, b"a", b"b")
         cli("import - --skip 3", 5, input=dump)
         assert "--skip 3 is beyond the last entry, which is number 2" in cli.err
-        equal(cli.revision(), 1)
         equal(cli("import - --skip 2", input=dump), "OK 0 keys written\n")
+        equal(cli.revision(), 1)
