@@ -40,7 +40,8 @@ for number, _ in enumerate(itertools.chain(["first"], sys.stdin), 1):
     assert (event.prev_value, event.value) == (previous, value)
     revision = event.mod_revision
     assert retry(lease.refresh)[0].TTL == 600 and list(lease.keys) == [b"leased"]
-    assert owner.is_acquired() and not rival.acquire(timeout=0)
+    # This is the transaction of rival.acquire(), which cannot wait with the tenacity of Debian 13.
+    assert owner.is_acquired() and not client.put_if_not_exists(rival.key, rival.uuid)
     print("ok", flush=True)
 
 assert owner.release() and rival.acquire() and rival.release()

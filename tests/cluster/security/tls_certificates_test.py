@@ -10,7 +10,7 @@ import warnings
 
 import grpc
 
-from harness import Stream, equal, wait_for
+from harness import TIMEOUT, Stream, equal, wait_for
 from harness.pki import Certificate, Pki, read_certificate, write
 from tls_client import (TLS_1_2, TLS_1_3, alert, connect, context_for, ports, probe, read_to_end,
                         tls_node)
@@ -186,11 +186,11 @@ def test_expiry_ends_connections_and_tickets():
                 break
             except (ssl.SSLError, ConnectionError):
                 assert seconds != 32
-        session = connection.session
-        equal(read_to_end(connection), b"")
-        assert "expired at" in wait_for("the log", lambda: node.log().partition("closing 1")[2])
-        resumed = connect(node.http_port, context, session)
+        assert "expired at" in wait_for("the log", lambda: node.log().partition("closing 1")[2], 32 + TIMEOUT)
+        # Python 3.13 no longer offers a session once it has read the abrupt end of its connection.
+        resumed = connect(node.http_port, context, connection.session)
         assert resumed.session_reused
+        equal(read_to_end(connection), b"")
         resumed.sendall(b"GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n")
         equal(read_to_end(resumed), b"")
 
