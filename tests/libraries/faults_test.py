@@ -1,20 +1,22 @@
 """Goal: under faults, no write is lost or repeated, no change is missed, and no lock is held twice.
 
-Method: 16 workers raise a counter 10,000 times, a watcher follows it, and 16 more compete for a
-lock.  Meanwhile leaders are killed, and 1 % of the responses are lost.
+Method: 16 workers raise a counter KVS_INCREMENTS times, a watcher follows it, and 16 more compete
+for a lock.  Meanwhile leaders are killed, and more than 100 responses are lost.
 """
 import json
+import os
 
 from faulty_proxy import Proxies
 from harness import Cluster, equal, wait_for
 from languages import PATIENCE, Driver
 
-WORKERS, INCREMENTS, TURNS, KILLS = 16, 10_000, 320, 4
+WORKERS, TURNS, KILLS = 16, 320, 4
+INCREMENTS = int(os.environ.get("KVS_INCREMENTS", 2400))  # scripts/soak runs 10,000
 
 
 def check(language):
     with Cluster(3) as cluster, Proxies(cluster.nodes) as proxies:
-        proxies.chance = 0.01
+        proxies.chance = 100 / INCREMENTS
         counter, watcher, locker = [
             proxies.enter_context(Driver(language, 60, SERVER=",".join(proxies.urls))) for _ in range(3)]
         journal = cluster.dir / "holders"
