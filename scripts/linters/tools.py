@@ -3,6 +3,7 @@ import fcntl
 import os
 import shutil
 import subprocess
+import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
@@ -48,7 +49,7 @@ def installed(name: str, version: str, install: Callable[[Path], object]) -> Pat
     with (TOOLS / f"{name}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # tests that run in parallel need the same tools
         if not stamp.exists() or stamp.read_text() != version:
-            print(f"Installing {name} into {folder}", flush=True)
+            print(f"Installing {name} into {folder}", file=sys.stderr)
             shutil.rmtree(folder, ignore_errors=True)
             folder.mkdir()
             install(folder)
@@ -86,7 +87,10 @@ def node_modules() -> Path:
 
 
 def go_toolchain() -> dict[str, str]:
-    """Returns the variables that put the pinned go on the PATH."""
+    """Returns the variables that put the pinned go on the PATH.
+
+    All checks use them, so that Go compiles the operator's dependencies only once.
+    """
     def install_go(folder: Path) -> None:
         # Go publishes its releases as modules, which even Debian's Go 1.19 downloads and verifies.
         module = f"golang.org/toolchain@v0.0.1-{GO}.linux-{architecture}"
@@ -99,7 +103,8 @@ def go_toolchain() -> dict[str, str]:
         ["go", "env", "GOVERSION", "GOHOSTARCH", "GOROOT"], HERE).splitlines()
     if version != GO:
         goroot = str(installed("go", GO, install_go) / "root")
-    return {"GOROOT": goroot, "PATH": f"{goroot}/bin:{TOOLS}/staticcheck:{os.environ['PATH']}"}
+    return {"GOROOT": goroot, "PATH": f"{goroot}/bin:{TOOLS}/staticcheck:{os.environ['PATH']}",
+            "CGO_ENABLED": "0", "GOFLAGS": "-trimpath -buildvcs=false"}
 
 
 def go_environment() -> dict[str, str]:

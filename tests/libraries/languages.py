@@ -28,8 +28,7 @@ def sources(language):
 def variables():
     """Returns what puts Go and the server on the PATH."""
     go = tools.go_toolchain()
-    return go | {"PATH": f"{BUILD}/bin:{go['PATH']}", "CGO_ENABLED": "0", "GOFLAGS": "-buildvcs=false",
-                 "PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1"}
+    return go | {"PATH": f"{BUILD}/bin:{go['PATH']}", "PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1"}
 
 
 def run(folder, *command, **more):
