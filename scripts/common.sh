@@ -23,6 +23,9 @@ build_dir() {
   fi
 }
 
+# Prints the directory for downloads and results that all clones share.
+cache_dir() { say "${XDG_CACHE_HOME:-$HOME/.cache}/kvstore"; }
+
 # Sets the time of all files in the packages and the image to the date of the changelog.
 set_source_date() {
   : "${SOURCE_DATE_EPOCH:=$(dpkg-parsechangelog -l "$KVS_ROOT/deploy/debian/changelog" -S Timestamp)}"
