@@ -18,6 +18,15 @@ endif()
 set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1")
 set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g1")
 
+# All members must compute the same results, and the tests run where char is signed.
+if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+  add_compile_options(-fsigned-char)
+endif()
+
+if(KVS_PORTABLE) # links again when the library changes
+  link_libraries($<BUILD_INTERFACE:${KVS_PORTABLE}/lib/libkvs_glibc.a>)
+endif()
+
 find_package(Threads REQUIRED)
 find_package(nlohmann_json REQUIRED)
 

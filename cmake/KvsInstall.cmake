@@ -19,7 +19,8 @@ function(kvs_install_output file)
 endfunction()
 
 function(kvs_install_manual program)
-  kvs_install_output(share/man/man1/${program}.1 ${CMAKE_SOURCE_DIR}/deploy/man/make-page $<TARGET_FILE:${program}>)
+  kvs_install_output(share/man/man1/${program}.1 ${CMAKE_SOURCE_DIR}/deploy/man/make-page
+    ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:${program}>)
 endfunction()
 
 set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME client)
@@ -30,9 +31,10 @@ set(KVS_CLIENT_UNITS kvstore-backup.service kvstore-backup-verify.service kvstor
 foreach(unit ${KVS_CLIENT_UNITS})
   install(FILES deploy/${unit} DESTINATION lib/systemd/system)
 endforeach()
-kvs_install_output(share/bash-completion/completions/kvstore-client $<TARGET_FILE:kvstore-client> completion bash)
-kvs_install_output(share/zsh/vendor-completions/_kvstore-client $<TARGET_FILE:kvstore-client> completion zsh)
-kvs_install_output(share/fish/vendor_completions.d/kvstore-client.fish $<TARGET_FILE:kvstore-client> completion fish)
+set(completion ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:kvstore-client> completion)
+kvs_install_output(share/bash-completion/completions/kvstore-client ${completion} bash)
+kvs_install_output(share/zsh/vendor-completions/_kvstore-client ${completion} zsh)
+kvs_install_output(share/fish/vendor_completions.d/kvstore-client.fish ${completion} fish)
 
 set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME server)
 install(TARGETS kvstore-server kvstore-etcd RUNTIME DESTINATION bin)
@@ -64,8 +66,6 @@ install(CODE "
 set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME dev)
 # For plugin authors: find_package(kvstore), target kvstore::sdk, kvs_add_plugin().
 install(DIRECTORY core/abi/include/kvstore core/sdk/include/kvstore DESTINATION include)
-# For programs that use a cluster: find_package(kvstore COMPONENTS client), target kvstore::client.
-install(DIRECTORY client/include/kvstore DESTINATION include)
 set(KVS_PACKAGE_DIR lib/cmake/kvstore)
 set_target_properties(kvstore_abi PROPERTIES EXPORT_NAME abi)
 set_target_properties(kvstore_sdk PROPERTIES EXPORT_NAME sdk)
@@ -75,10 +75,15 @@ install(TARGETS kvstore-plugin-check EXPORT kvstoreTargets RUNTIME DESTINATION b
 kvs_install_manual(kvstore-plugin-check)
 install(FILES plugin-check/cmake/KvsCheckPlugin.cmake DESTINATION ${KVS_PACKAGE_DIR})
 install(EXPORT kvstoreTargets NAMESPACE kvstore:: DESTINATION ${KVS_PACKAGE_DIR})
-set_target_properties(kvstore_client PROPERTIES EXPORT_NAME client)
-install(TARGETS kvstore_client EXPORT kvstoreClientTargets
-  ARCHIVE DESTINATION lib INCLUDES DESTINATION include)
-install(EXPORT kvstoreClientTargets NAMESPACE kvstore:: DESTINATION ${KVS_PACKAGE_DIR})
+# For programs that use a cluster: find_package(kvstore COMPONENTS client), target kvstore::client.
+# It must be compiled with the program's Poco and libstdc++, which a portable build cannot know.
+if(NOT KVS_PORTABLE)
+  install(DIRECTORY client/include/kvstore DESTINATION include)
+  set_target_properties(kvstore_client PROPERTIES EXPORT_NAME client)
+  install(TARGETS kvstore_client EXPORT kvstoreClientTargets
+    ARCHIVE DESTINATION lib INCLUDES DESTINATION include)
+  install(EXPORT kvstoreClientTargets NAMESPACE kvstore:: DESTINATION ${KVS_PACKAGE_DIR})
+endif()
 install(FILES cmake/kvstoreConfig.cmake core/sdk/cmake/KvsAddPlugin.cmake core/sdk/cmake/plugin.map
   DESTINATION ${KVS_PACKAGE_DIR})
 # A project that was written for any release builds with every later one.

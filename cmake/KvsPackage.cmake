@@ -24,6 +24,9 @@ function(kvs_package component)
   set(only COMPONENT ${component} EXCLUDE_FROM_ALL)
   set(documents share/doc/kvstore-${component})
   install(FILES ${debian}/copyright ${debian}/changelog DESTINATION ${documents} ${only})
+  if(KVS_PORTABLE)
+    install(DIRECTORY ${KVS_PORTABLE}/licenses DESTINATION ${documents} ${only})
+  endif()
   install(CODE "
     set(root \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}\")
     file(GLOB pages \${root}/share/man/man1/*.1)
@@ -82,13 +85,20 @@ set(CPACK_DEBIAN_CLIENT_PACKAGE_RECOMMENDS rclone)
 install(FILES ${debian}/client.lintian-overrides DESTINATION share/lintian/overrides RENAME kvstore-client
   COMPONENT client EXCLUDE_FROM_ALL)
 
-kvs_package(dev SECTION devel SUMMARY "plugin SDK and client library for the kvstore key-value store" DESCRIPTION
-  "kvstore is a replicated key-value store for configuration and metadata."
-  "."
-  "This package contains the headers and CMake files for plugins, their"
-  "conformance tests, and the C++ client library.")
-# Plugins in C need none of these.
-set(CPACK_DEBIAN_DEV_PACKAGE_RECOMMENDS "cmake, libpoco-dev, libssl-dev, nlohmann-json3-dev")
+set(introduction "kvstore is a replicated key-value store for configuration and metadata." ".")
+# Plugins in C need none of the recommended packages.
+if(KVS_PORTABLE)
+  kvs_package(dev SECTION devel SUMMARY "plugin SDK for the kvstore key-value store" DESCRIPTION ${introduction}
+    "This package contains the headers and CMake files for plugins, and their"
+    "conformance tests.")
+  set(CPACK_DEBIAN_DEV_PACKAGE_RECOMMENDS "cmake, nlohmann-json3-dev")
+else()
+  kvs_package(dev SECTION devel SUMMARY "plugin SDK and client library for the kvstore key-value store"
+    DESCRIPTION ${introduction}
+    "This package contains the headers and CMake files for plugins, their"
+    "conformance tests, and the C++ client library.")
+  set(CPACK_DEBIAN_DEV_PACKAGE_RECOMMENDS "cmake, libpoco-dev, libssl-dev, nlohmann-json3-dev")
+endif()
 set(CPACK_DEBIAN_DEV_PACKAGE_SUGGESTS kvstore-server)
 
 set(CPACK_GENERATOR DEB)
@@ -99,7 +109,13 @@ set(CPACK_COMPONENTS_ALL server client dev)
 set(CPACK_DEB_COMPONENT_INSTALL ON)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SOURCE kvstore)
-set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+if(KVS_PORTABLE)
+  set(CPACK_DEBIAN_PACKAGE_ARCHITECTURE ${KVS_PORTABLE_ARCHITECTURE})
+  set(CPACK_DEBIAN_PACKAGE_DEPENDS "libc6 (>= ${KVS_PORTABLE_GLIBC})")
+  string(PREPEND CPACK_DEBIAN_SERVER_PACKAGE_DEPENDS "${CPACK_DEBIAN_PACKAGE_DEPENDS}, ")
+else()
+  set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+endif()
 set(CPACK_DEBIAN_DEBUGINFO_PACKAGE ON) # also strips the programs
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 include(CPack)

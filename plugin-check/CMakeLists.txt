@@ -15,7 +15,13 @@ function(kvs_check_program name)
   add_executable(${name} ${ARG_SOURCES})
   target_link_libraries(${name} PRIVATE check_options check_kit check_arguments check_runner ${ARG_PARTS})
   # Plugins bind to the program's own write, fsync and so on (storage/interpose.hpp).
-  set_target_properties(${name} PROPERTIES ENABLE_EXPORTS ON)
+  if(KVS_PORTABLE)
+    # A plugin must not bind to the program's libstdc++.  The linker exports the functions that the
+    # old glibc has too, so only the newer ones are listed.
+    target_link_options(${name} PRIVATE LINKER:--export-dynamic-symbol=renameat2,--export-dynamic-symbol=pwritev*)
+  else()
+    set_target_properties(${name} PROPERTIES ENABLE_EXPORTS ON)
+  endif()
   kvs_warnings(${name})
 endfunction()
 

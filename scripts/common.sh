@@ -26,6 +26,11 @@ build_dir() {
 # Prints the directory for downloads and results that all clones share.
 cache_dir() { say "${XDG_CACHE_HOME:-$HOME/.cache}/kvstore"; }
 
+check_architecture() { [[ $1 == amd64 || $1 == arm64 ]] || die 2 "invalid architecture '$1': use amd64 or arm64"; }
+
+# Prints the program that runs the programs of an architecture on another.
+emulator_of() { if [[ $1 == amd64 ]]; then say qemu-x86_64-static; else say qemu-aarch64-static; fi; }
+
 # Sets the time of all files in the packages and the image to the date of the changelog.
 set_source_date() {
   : "${SOURCE_DATE_EPOCH:=$(dpkg-parsechangelog -l "$KVS_ROOT/deploy/debian/changelog" -S Timestamp)}"
@@ -39,15 +44,21 @@ has_apt() { command -v apt-get >/dev/null && command -v dpkg-query >/dev/null; }
 # Prints the code name of this machine's Debian release, such as bookworm.
 this_debian() { sed -n 's/^VERSION_CODENAME=//p' /etc/os-release; }
 
+# debian_sources CODENAME: prints this machine's Debian mirrors as lines of a sources.list for that release.
+debian_sources() {
+  local suffixes='-updates|-security'
+  [[ $1 != sid ]] || suffixes=''
+  # shellcheck disable=SC2016
+  apt-get indextargets --format 'deb $(REPO_URI) $(RELEASE) main' 'Created-By: Packages' 'Origin: Debian' 'Component: main' |
+    sed -En "s/ $(this_debian)($suffixes)? / $1\1 /p" | sort -u
+}
+
 # bootstrap_debian CODENAME DIR [mmdebstrap options]: creates a root file system of that release in DIR,
 # with this machine's mirrors and proxy. Needs root.
 bootstrap_debian() {
   local release=$1 dir=$2 attempt log sources options
   shift 2
-  # shellcheck disable=SC2016
-  mapfile -t sources < <(apt-get indextargets --format 'deb $(REPO_URI) $(RELEASE) main' \
-    'Created-By: Packages' 'Origin: Debian' 'Component: main' |
-    sed -En "s/ $(this_debian)(-updates|-security)? / $release\1 /p" | sort -u)
+  mapfile -t sources < <(debian_sources "$release")
   options=$(apt-config dump | grep -iE '^Acquire::(https?::|Check-)' || true)
   for attempt in 1 2 3; do
     rm -rf --one-file-system "$dir"
