@@ -26,7 +26,10 @@ build_dir() {
 # Prints the directory for downloads and results that all clones share.
 cache_dir() { say "${XDG_CACHE_HOME:-$HOME/.cache}/kvstore"; }
 
-check_architecture() { [[ $1 == amd64 || $1 == arm64 ]] || die 2 "invalid architecture '$1': use amd64 or arm64"; }
+check_architecture() {
+  [[ -n $1 ]] || die 2 "the architecture is missing: use amd64 or arm64"
+  [[ $1 == amd64 || $1 == arm64 ]] || die 2 "invalid architecture '$1': use amd64 or arm64"
+}
 
 # Prints the program that runs the programs of an architecture on another.
 emulator_of() { if [[ $1 == amd64 ]]; then say qemu-x86_64-static; else say qemu-aarch64-static; fi; }
