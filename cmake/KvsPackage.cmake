@@ -13,6 +13,11 @@ endif()
 string(REGEX MATCH "\n -- ([^>]*>)" signature "${changelog}")
 set(CPACK_PACKAGE_CONTACT ${CMAKE_MATCH_1})
 
+if(KVS_PORTABLE) # another build may update the libraries before this one is packaged
+  file(REMOVE_RECURSE ${CMAKE_BINARY_DIR}/licenses)
+  file(COPY ${KVS_PORTABLE}/licenses DESTINATION ${CMAKE_BINARY_DIR})
+endif()
+
 # kvs_package(COMPONENT SECTION s SUMMARY s DESCRIPTION s...): the package kvstore-COMPONENT.
 function(kvs_package component)
   cmake_parse_arguments(ARG "" "SECTION;SUMMARY" "DESCRIPTION" ${ARGN})
@@ -25,7 +30,7 @@ function(kvs_package component)
   set(documents share/doc/kvstore-${component})
   install(FILES ${debian}/copyright ${debian}/changelog DESTINATION ${documents} ${only})
   if(KVS_PORTABLE)
-    install(DIRECTORY ${KVS_PORTABLE}/licenses DESTINATION ${documents} ${only})
+    install(DIRECTORY ${CMAKE_BINARY_DIR}/licenses DESTINATION ${documents} ${only})
   endif()
   install(CODE "
     set(root \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}\")

@@ -2,9 +2,11 @@
 # directory, and installs its static library in $prefix.
 # shellcheck shell=bash disable=SC2034,SC2154
 
-# A library follows those that it needs.
-libraries=(zlib pcre2 poco snappy leveldb fmtlib jemalloc libisal libxcrypt nghttp2 openssl prometheus-cpp
-  protobuf sqlite3 thrift yaml-cpp)
+# A library follows those that it needs.  A new version of one rebuilds all later ones.
+libraries=(zlib pcre2 poco snappy leveldb fmtlib jemalloc libisal libxcrypt prometheus-cpp protobuf thrift yaml-cpp
+  sqlite3 nghttp2 openssl)
+# Debian 12 has the same upstream version of these, for mirrors that lack the source of Debian 13.
+unchanged_libraries=(leveldb)
 # Binary packages, of which only the headers are used.
 header_packages=(libboost1.83-dev libcli11-dev libvalijson-dev libxxhash-dev nlohmann-json3-dev)
 
@@ -31,7 +33,8 @@ build_jemalloc() {
   make install_include install_lib_static install_lib_pc
 }
 
-build_leveldb() { with_cmake -DLEVELDB_BUILD_{TESTS,BENCHMARKS}=OFF; }
+# Its own check for Snappy links like a C program, and fails.  Stored tables need Snappy.
+build_leveldb() { with_cmake -DLEVELDB_BUILD_{TESTS,BENCHMARKS}=OFF -DHAVE_SNAPPY=ON; }
 
 build_libisal() {
   ./autogen.sh
@@ -52,8 +55,11 @@ build_nghttp2() {
   make -C lib install
 }
 
-# The machine's openssl.cnf and modules belong to another version.  Its CAs are used.
+# The machine's openssl.cnf and modules belong to another version.  Its CAs are used: Red Hat has
+# them in one file, and the other distributions in /etc/ssl/certs.
 build_openssl() {
+  sed -i 's|OPENSSLDIR "/cert.pem"|"/etc/pki/tls/cert.pem"|' include/internal/common.h
+  grep -q /etc/pki include/internal/common.h
   with_tools ./Configure "linux-$cpu" --prefix="$prefix" --libdir=lib --openssldir=/etc/ssl \
     no-{shared,dso,module,engine,legacy,autoload-config,apps,tests,docs,quic,cmp,cms,ts}
   make install_dev
