@@ -89,7 +89,8 @@ def node_modules() -> Path:
 def go_toolchain() -> dict[str, str]:
     """Returns the variables that put the pinned go on the PATH.
 
-    All checks use them, so that Go compiles the operator's dependencies only once.
+    All checks use them, so that Go compiles the operator's dependencies only once.  With -trimpath,
+    go vet would repeat cached findings with the paths of another clone.
     """
     def install_go(folder: Path) -> None:
         # Go publishes its releases as modules, which even Debian's Go 1.19 downloads and verifies.
@@ -104,7 +105,7 @@ def go_toolchain() -> dict[str, str]:
     if version != GO:
         goroot = str(installed("go", GO, install_go) / "root")
     return {"GOROOT": goroot, "PATH": f"{goroot}/bin:{TOOLS}/staticcheck:{os.environ['PATH']}",
-            "CGO_ENABLED": "0", "GOFLAGS": "-trimpath -buildvcs=false"}
+            "CGO_ENABLED": "0", "GOFLAGS": "-buildvcs=false"}
 
 
 def go_environment() -> dict[str, str]:

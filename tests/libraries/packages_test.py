@@ -65,7 +65,7 @@ def test_go():
         local = {"GIT_CONFIG_COUNT": "1", "GIT_CONFIG_KEY_0": f"url.{repository.with_suffix('').as_uri()}.insteadOf",
                  "GIT_CONFIG_VALUE_0": f"https://{host}", "GIT_ALLOW_PROTOCOL": "file:https",
                  "GOPROXY": (repository / "proxy").as_uri(), "GONOSUMDB": "*",
-                 "GOMODCACHE": str(repository / "cache"), "GOFLAGS": "-trimpath -modcacherw"}
+                 "GOMODCACHE": str(repository / "cache"), "GOFLAGS": "-modcacherw"}
         for folder, install in zip(folders, [from_git.replace("REPOSITORY", f"{host}.git"), f"go get {module}@v0.2.0"]):
             run(folder, "bash", "-ec", f"go mod init example; {install}", **local)
             assert "Hello, World!" in run(folder, "go", "run", ".", **local)
