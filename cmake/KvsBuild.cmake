@@ -46,8 +46,9 @@ if(KVS_CCACHE)
   set(CMAKE_CXX_COMPILER_LAUNCHER ${KVS_CCACHE_LAUNCHER})
 endif()
 
-# Applies to test code only. -O2 takes twice as long to compile it.
-set(KVS_TEST_OPTIMISATION -Og)
+# Applies to test code only. -O2 takes twice as long to compile it. At -Og, GCC cannot inline the
+# functions for which xxHash 0.8.2 demands it.
+set(KVS_TEST_OPTIMISATION -Og -DXXH_NO_INLINE_HINTS)
 
 set(KVS_SANITIZE "" CACHE STRING "Sanitizers for every target, e.g. address,undefined or thread")
 if(KVS_SANITIZE)

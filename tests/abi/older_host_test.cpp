@@ -41,8 +41,8 @@ const kvs_host* oldest_host() {
 }
 
 template <typename Table>
-const Table& table_of(const std::string& plugin, const char* id) {
-  const std::string path = std::getenv("KVS_PLUGIN_DIR") + ('/' + plugin) + ".so";
+const Table& table_of(const char* plugin, const char* id) {
+  const std::string path = std::string(std::getenv("KVS_PLUGIN_DIR")) + '/' + plugin + ".so";
   void* library = dlopen(path.c_str(), RTLD_NOW | RTLD_LOCAL);
   REQUIRE_MESSAGE(library != nullptr, path);
   const auto entry = reinterpret_cast<kvs_plugin_entry_fn>(dlsym(library, KVS_PLUGIN_ENTRY_NAME));

@@ -298,7 +298,7 @@ TEST_CASE("limits belong to the call, not to the thread that ran it") {
 TEST_CASE("an exception of a submitted function comes out of its future") {
   AsyncClient client = make(options_of("127.0.0.1:1", 1, 10));
   auto call = client.submit([](Client&) -> Result<ResponseInfo> { throw 42; });
-  CHECK_THROWS_AS(call.get(), int);
+  CHECK_THROWS_AS((void)call.get(), int);
 }
 
 TEST_CASE("options out of range are refused") {
