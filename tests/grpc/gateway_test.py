@@ -59,8 +59,11 @@ def decode(line):
 
 def post(server, path, body):
     status, text = server.request("POST", "/v3/" + path, body)
+    results = [decode(line) for line in text.splitlines()]
+    if isinstance(server, Etcd) and "message" in results[0]:
+        results[0].setdefault("error", results[0]["message"])  # only older gateways repeat it
     # Older versions of etcd respond to FAILED_PRECONDITION with 412.
-    return 400 if status == 412 else status, [decode(line) for line in text.splitlines()]
+    return 400 if status == 412 else status, results
 
 
 def head(path, *fields):
@@ -107,6 +110,10 @@ def watch(server, *fields):
     return stream
 
 
+def nested_comparison(result):
+    return {"success": [{"requestTxn": {"compare": [KEY | {"result": result, "unknown": 1}]}}]}
+
+
 def test_same_as_etcd():
     with Etcd() as etcd, Cluster() as cluster:
         node = cluster[0]
@@ -116,13 +123,13 @@ def test_same_as_etcd():
             for body in MALFORMED:
                 status, [error] = post(server, "kv/put", body)
                 equal((body, status, error["code"]), (body, 400, 3))
-            for result, status in ("NOT_EQUAL", 200), ("NE", 400):
-                nested = {"requestTxn": {"compare": [KEY | {"result": result, "unknown": 1}]}}
-                equal(post(server, "kv/txn", {"success": [nested]})[0], status)
+            equal(post(server, "kv/txn", nested_comparison("NOT_EQUAL"))[0], 200)
             equal(server.request("POST", "/v3beta/kv/range", KEY)[0], 200)
             equal(server.request("POST", "/v3/nothing", KEY)[0], 404)
             [member] = post(server, "cluster/member/list", {})[1][0]["members"]
             equal(member["clientURLs"], ["http://" + server.address])
+        # Newer gateways of etcd ignore the unknown name, and so compare with EQUAL.
+        equal(post(node, "kv/txn", nested_comparison("NE"))[0], 400)
         ours, theirs = watch(node), watch(etcd)
         for path in "kv/put", "kv/deleterange":
             equal(post(node, path, KEY | VALUE), post(etcd, path, KEY | VALUE))

@@ -128,7 +128,7 @@ def test_many_cas():
             others = b"".join(Certificate(f"ca{i}").pem() for i in range(count - 1))
             write(node.tls_dir / "ca.crt", pki.ca.pem() + others)
             node.reload()
-            text = run("openssl", "s_client", "-connect", node.address)
+            text = run("openssl", "s_client", "-nameopt", "oneline", "-connect", node.address)
             equal("CN = ca1" in text, announced)
             equal(alert(node.http_port, context_for(pki.user("app"))), None)
 

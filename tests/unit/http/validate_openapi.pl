@@ -14,6 +14,8 @@ close($print) or die "$ARGV[0] failed\n";
 sub errors_of {
   my $schema = JSON::Validator->new->schema(shift)->schema;
   die "it is not taken for OpenAPI 3\n" unless $schema->isa('JSON::Validator::Schema::OpenAPIv3');
+  # Without this, the validator of Debian 13 downloads the schema.
+  $schema->specification('file:///usr/share/openapi-specification/schemas/v3.0/schema.yaml');
   return @{$schema->errors};
 }
 
