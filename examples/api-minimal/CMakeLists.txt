@@ -9,5 +9,5 @@ kvs_add_plugin(NAME api-minimal SOURCES api_minimal.cpp
 
 enable_testing()
 kvs_check_plugin(api-minimal KIND api ARGS
-  --put-command "${CMAKE_CURRENT_SOURCE_DIR}/client $HOST $PORT PUT $KEY $VALUE"
-  --get-command "${CMAKE_CURRENT_SOURCE_DIR}/client $HOST $PORT GET $KEY")
+  --put-command "'${CMAKE_CURRENT_SOURCE_DIR}/client' $HOST $PORT PUT $KEY $VALUE"
+  --get-command "'${CMAKE_CURRENT_SOURCE_DIR}/client' $HOST $PORT GET $KEY")
