@@ -29,6 +29,10 @@ endif()
 
 find_package(Threads REQUIRED)
 find_package(nlohmann_json REQUIRED)
+if(POLICY CMP0167) # Boost's headers alone suffice, and only CMake's own module finds them
+  cmake_policy(SET CMP0167 OLD)
+endif()
+find_package(Boost 1.74 REQUIRED)
 
 # Programs do not contain the path of the checkout, so that all checkouts share cached objects.
 add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}=.)

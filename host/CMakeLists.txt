@@ -2,7 +2,6 @@ find_package(valijson REQUIRED)
 find_package(CLI11 REQUIRED)
 find_package(fmt REQUIRED)
 find_package(prometheus-cpp REQUIRED)
-find_package(Boost REQUIRED)
 
 # Separate, because kvstore-client reads paths and secret files too.
 kvs_library(kvstore_secret_file SOURCES secret_file.cpp user_path.cpp LINK kvstore_base)

@@ -1,7 +1,6 @@
 find_package(fmt REQUIRED)
 find_package(PkgConfig REQUIRED)
-pkg_check_modules(ISAL REQUIRED IMPORTED_TARGET libisal)
-find_library(KVS_ISAL_LIBRARY isal REQUIRED) # for the plugins
+pkg_check_modules(ISAL REQUIRED IMPORTED_TARGET GLOBAL libisal) # the plugins link it too
 
 kvs_library(kvstore_base SOURCES assert.cpp crc32c.cpp log.cpp node_names.cpp status.cpp codec.cpp LINK fmt::fmt)
 target_link_libraries(kvstore_base PRIVATE PkgConfig::ISAL)

@@ -1,4 +1,3 @@
-find_package(Boost REQUIRED)
 find_package(Threads REQUIRED)
 
 add_subdirectory(audit)

@@ -1,5 +1,3 @@
-find_package(Boost REQUIRED)
-
 kvs_library(kvstore_daemon SOURCES daemon.cpp notify.cpp salvage.cpp secrets.cpp server_options.cpp
   LINK kvstore_host kvstore_runtime kvstore_tls PCH json)
 target_link_libraries(kvstore_daemon PRIVATE kvstore_commit Boost::headers nlohmann_json::nlohmann_json)

@@ -17,7 +17,7 @@ add_library(api_grpc STATIC
   standard/health.cpp standard/reflection.cpp)
 target_include_directories(api_grpc PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(api_grpc PUBLIC kvstore_api kvstore_etcd_proto kvstore_proto_documents PkgConfig::NGHTTP2
-  ${KVS_ISAL_LIBRARY} ZLIB::ZLIB nlohmann_json::nlohmann_json)
+  PkgConfig::ISAL ZLIB::ZLIB nlohmann_json::nlohmann_json)
 set_target_properties(api_grpc PROPERTIES
   CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
 target_compile_options(api_grpc PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-gnu-unique> -fno-semantic-interposition)

@@ -1,5 +1,4 @@
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
-find_package(Boost 1.74 REQUIRED)
 
 # Linked into every plugin that serves clients over TCP.
 add_library(kvstore_net STATIC buffered_socket.cpp event_loop.cpp listener.cpp socket.cpp work_pool.cpp

@@ -1,7 +1,6 @@
 # Fuzz targets: one program with all of them, driven by stored inputs and seeded mutations (fuzz_replay,
 # any compiler) or by libFuzzer (kvs_fuzz, with KVS_FUZZ; see scripts/fuzz).
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
-find_package(Boost REQUIRED)
 
 # fuzz_part(NAME SOURCES ... LINK ... [INCLUDE ...]): the targets of one library, with its include paths.
 function(fuzz_part name)
@@ -35,7 +34,7 @@ fuzz_part(fuzz_storage
     ${plugins}/storage-leveldb/options.cpp ${plugins}/storage-leveldb/change_buffer.cpp ${plugins}/storage-leveldb/state_batch.cpp
     ${plugins}/storage-leveldb/write_batch.cpp
   INCLUDE ${plugins}/storage-leveldb
-  LINK kvstore_runtime kvstore::sdk ${LEVELDB_LIBRARY} isal nlohmann_json::nlohmann_json)
+  LINK kvstore_runtime kvstore::sdk ${LEVELDB_LIBRARY} PkgConfig::ISAL nlohmann_json::nlohmann_json)
 fuzz_part(fuzz_client
   SOURCES client_targets.cpp INCLUDE ${CMAKE_SOURCE_DIR}/client/lib ${CMAKE_SOURCE_DIR}/client
   LINK kvstore_client kvstore_client_cli kvstore::sdk nlohmann_json::nlohmann_json Poco::Net Poco::Foundation)

@@ -10,7 +10,6 @@ foreach(target tamper secret-option plain-api)
 endforeach()
 
 # tests/install builds the same sources against the installed SDK.
-find_package(Boost 1.74 REQUIRED)
 set(redis ${CMAKE_SOURCE_DIR}/examples/api-redis)
 kvs_add_plugin(NAME api-redis SOURCES ${redis}/server.cpp ${redis}/session.cpp
   LINK Boost::headers nlohmann_json::nlohmann_json Threads::Threads

@@ -9,6 +9,10 @@ function(kvs_wrapper name)
   kvs_warnings(${name})
 endfunction()
 
+if(POLICY CMP0174) # PROBLEM may be empty
+  cmake_policy(SET CMP0174 NEW)
+endif()
+
 # kvs_sabotage(NAME KIND kind CASE case PLUGIN wrapper [WRAPS good-plugin] [PROBLEM regex]
 #              [ARGS ...] [FAULT_ARGS ...]): the CTest entry sabotaged.NAME.
 # PROBLEM must occur in the message of the failure.  FAULT_ARGS apply only to the run with the fault.
