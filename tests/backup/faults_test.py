@@ -380,9 +380,11 @@ def test_full_disks():
             agent.wait_log("stored a base")
             inside = lambda path: Path(f"/proc/{agent.process.pid}/root{path}")
             agent.destination = inside(to)
+            # ThreadSanitizer keeps a file of its own in TMPDIR.
+            free = {folder: shutil.disk_usage(inside(folder)).free for folder in (to, tmp)}
             for folder, message in ((to, "cannot store the changes"), (tmp, "cannot record the changes")):
                 filler = inside(folder) / "filler"
-                agent.wait_until("space for the filler", lambda: filler.write_bytes(bytes(800 << 10)))
+                agent.wait_until("space for the filler", lambda: filler.write_bytes(bytes(free[folder] - (200 << 10))))
                 revision = put(node, folder.name, random.randbytes(300 << 10))
                 agent.wait_log(message)
                 filler.unlink()
