@@ -5,6 +5,7 @@
 
 #include <doctest/doctest.h>
 
+#include "faults/damage.hpp"
 #include "faults/fault_cluster.hpp"
 
 namespace kvstore::test::errno_test {
@@ -18,9 +19,13 @@ void fail_each_read(const std::string& engine) {
   FaultCluster faults("enomem", {.engines = {engine}, .network = false});
   Node& node = faults.node(0);
   faults.cluster().put("key", kValue);
+  node.kill();
+  // Each start adds to SQLite's journal, so without a copy the reads would hardly ever end.
+  const std::filesystem::path copy = node.data_dir().string() + ".copy";
+  copy_tree(node.data_dir(), copy);
   for (int64_t nth = 1;; ++nth) {
     CAPTURE(nth);
-    node.kill();
+    copy_tree(copy, node.data_dir());
     faults.io(0).fail_read(ENOMEM, nth);
     node.start();
     faults.cluster().wait_until("the value or an exit", [&] {
@@ -32,6 +37,12 @@ void fail_each_read(const std::string& engine) {
     REQUIRE_FALSE(std::filesystem::exists(node.data_dir() / "DAMAGED"));
     REQUIRE_FALSE(contains(node.log(), "rebuild"));
     if (faults.io(0).seen().reads_until_failure > 0) break;
+    node.kill();
+    faults.io(0).clear();
+    node.start();
+    faults.cluster().wait_for_leader();
+    REQUIRE(faults.cluster().get(node, "key") == kValue);
+    node.kill();
   }
   faults.io(0).clear();
   CHECK(faults.cluster().get(node, "key") == kValue);
