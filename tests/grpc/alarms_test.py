@@ -9,7 +9,7 @@ import time
 
 import grpc
 
-from harness import BUILD, MIB, Cluster, Stream, equal, fails, pb, prefix, wait_for
+from harness import BUILD, MIB, OVERHEAD, Cluster, Stream, equal, fails, pb, prefix, wait_for
 from replacement import members, start
 
 NO_SPACE = ("RESOURCE_EXHAUSTED", "etcdserver: mvcc: database space exceeded")
@@ -51,7 +51,8 @@ def test_the_quota_counts_keys_and_history():
 
 
 def test_a_watch_sees_the_delete_that_makes_room():
-    with Cluster(settings={"limits.quota_bytes": QUOTA}, compatibility="etcd") as cluster:
+    # The server keeps the events for 5 s, in which a sanitizer reads fewer of them.
+    with Cluster(settings={"limits.quota_bytes": QUOTA // OVERHEAD}, compatibility="etcd") as cluster:
         node = cluster[0]
         with fails(*NO_SPACE):
             for page in range(100):

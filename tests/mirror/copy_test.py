@@ -7,7 +7,7 @@ import re
 import time
 import urllib.request
 
-from harness import MIB, ROOT, Cluster, basic, equal, fails, free_port, wait_for
+from harness import MIB, OVERHEAD, ROOT, Cluster, basic, equal, fails, free_port, wait_for
 from harness.pki import Pki
 from mirrors import (Mirror, as_root, await_copy, await_equal, client, compact, create, keys, leases, mirror,
                      ok, put, refusal, request, status, turn_auth_on, urls, value_of)
@@ -73,9 +73,10 @@ def test_a_ttl_ends_only_on_a_primary():
 def test_a_revision_of_many_pages():
     with Cluster() as source, Cluster() as standby, Mirror(source, standby) as running:
         await_copy(source, standby)
-        for n in range(40):
+        numbers = range(40 // OVERHEAD)  # the transaction has 7 s, also under a sanitizer
+        for n in numbers:
             put(source, str(n), os.urandom(MIB))
-        source[0].kv.Txn(success=[{"request_put": {"key": b"%d" % n, "ignore_value": True}} for n in range(40)])
+        source[0].kv.Txn(success=[{"request_put": {"key": b"%d" % n, "ignore_value": True}} for n in numbers])
         await_equal(source, standby)
         equal(running.bases(), 1)
 

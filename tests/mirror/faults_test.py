@@ -7,7 +7,7 @@ import os
 import time
 
 from datacenters import east_and_west
-from harness import MIB, TIMEOUT, equal, wait_for
+from harness import MIB, OVERHEAD, TIMEOUT, equal, wait_for
 from mirrors import Mirror, await_copy, await_equal, client, compact, leases, ok, put, request, status
 from workload import in_background
 
@@ -52,8 +52,8 @@ def test_links_mirrors_and_leaders_fail():
 
 def test_large_values_and_deletions():
     with east_and_west(0.1) as (east, west), east.cluster(3) as source, west.cluster(3) as standby:
-        file, value = source.dir / "keys", os.urandom(64 * MIB)
-        file.write_text("".join(json.dumps({"key": f"many/{n}", "value": "dg=="}) + "\n" for n in range(100_000)))
+        file, value, count = source.dir / "keys", os.urandom(64 * MIB // OVERHEAD), 100_000 // OVERHEAD
+        file.write_text("".join(json.dumps({"key": f"many/{n}", "value": "dg=="}) + "\n" for n in range(count)))
         with east.inside():
             client(source[0], "import", file)
         put(source, "base?timeout=60s", value)
@@ -61,7 +61,7 @@ def test_large_values_and_deletions():
             wait_for("the base to begin", lambda: status(standby)["report"]["copied_bytes"])
             kill_leader(standby)
             running.crash_and_restart()
-            assert "100001 keys" in await_equal(source, standby)
+            assert f"{count + 1} keys" in await_equal(source, standby)
             bases = running.bases()
             put(source, "feed?timeout=60s", value)
             with east.inside():

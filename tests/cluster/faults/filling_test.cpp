@@ -13,6 +13,7 @@
 
 #include "faults/fault_cluster.hpp"
 #include "faults/machine.hpp"
+#include "support/sanitizer.hpp"
 
 namespace kvstore::test::filling_test {
 namespace {
@@ -175,7 +176,7 @@ TEST_CASE("filled-disks-with-a-small-reserve-recover-by-deletes-sqlite") {
 }
 TEST_CASE("filled-disks-recover-after-a-burst") {
   KVS_NEEDS(no_loop_disk());
-  fill_and_recover({.clients = 200});
+  fill_and_recover({.clients = 200 / kRoundsDivisor});
 }
 TEST_CASE("filled-disks-recover-if-only-a-follower-is-full") {
   KVS_NEEDS(no_loop_disk());
@@ -192,7 +193,7 @@ TEST_CASE("filled-disks-recover-after-a-burst-into-many-keyspaces") {
   create_keyspaces(faults, kKeyspaces);
   const FreeSpaceWatch watch(faults);
   std::atomic<uint32_t> keys{0};
-  fill(faults, 600, &keys, [&](uint32_t number) {
+  fill(faults, 600 / kRoundsDivisor, &keys, [&](uint32_t number) {
     return root_of(number % kKeyspaces) + "/kv/" + std::to_string(number * 2654435761u);
   });
   {
