@@ -12,10 +12,12 @@ import threading
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from harness import BUILD, TIMEOUT, Cluster, equal, prefix, wait_for
+from harness import BUILD, OVERHEAD, TIMEOUT, Cluster, equal, prefix, wait_for
 from harness.pki import Certificate, Pki, read_certificate, write
 
-SETTINGS = {"transport.options": {"backoff_max_ms": 100}, "tls.reload_ms": 3_600_000}
+# These cases allow no timeout, and ThreadSanitizer pauses a node for seconds to read its symbols.
+SETTINGS = {"transport.options": {"backoff_max_ms": 100, "handshake_timeout_ms": 2000 * OVERHEAD},
+            "limits.request_timeout_ms": 5000 * OVERHEAD, "tls.reload_ms": 3_600_000}
 RELOADS = 'kvstore_tls_reloads_total{result="%s"}'
 RENEWED = "has new TLS connections"
 
