@@ -187,7 +187,6 @@ endfunction()
 # and --test-case=NAME.
 function(kvs_discover_tests area)
   cmake_parse_arguments(ARG "" "PROGRAM;IN_TURN" "ARGS;ENV;ALONE;PROPERTIES" ${ARGN})
-  list(APPEND ARG_ENV TSAN_OPTIONS=suppressions='${CMAKE_SOURCE_DIR}/tests/support/tsan.supp')
   kvs_scale_timeout(ARG_PROPERTIES)
   set(script ${CMAKE_CURRENT_BINARY_DIR}/${area}_cases.cmake)
   file(GENERATE OUTPUT ${script} CONTENT "

@@ -7,8 +7,7 @@ function(kvs_check_own target kind)
   kvs_scale_timeout(limit)
   list(GET limit 1 seconds)
   kvs_check_plugin(${target} KIND ${kind} ${ARGN} ARGS --strict --seed 1 --timeout ${seconds}
-    PROPERTIES LABELS conformance
-      ENVIRONMENT TSAN_OPTIONS=suppressions='${CMAKE_SOURCE_DIR}/tests/support/tsan.supp')
+    PROPERTIES LABELS conformance)
 endfunction()
 
 # Small buffers and write-ahead files, so that switches, flushes and checkpoints happen in every case.

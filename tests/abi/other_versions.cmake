@@ -42,8 +42,7 @@ function(kvs_abi_plugin example version)
   foreach(kind ${ARG_KINDS})
     add_test(NAME abi.${name}.${kind} COMMAND kvstore-plugin-check ${kind} $<TARGET_FILE:${name}>
       --strict --seed 1 --jobs 1 --include ${cases} ${ARG_ARGS})
-    set_tests_properties(abi.${name}.${kind} PROPERTIES LABELS conformance
-      ENVIRONMENT TSAN_OPTIONS=suppressions='${CMAKE_SOURCE_DIR}/tests/support/tsan.supp')
+    set_tests_properties(abi.${name}.${kind} PROPERTIES LABELS conformance)
   endforeach()
 endfunction()
 
@@ -55,8 +54,7 @@ foreach(version 0.4 1.0 1.99)
   kvs_warnings(log-minimal-${version})
   add_test(NAME abi.log-minimal-${version}.server COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/serve_with_plugin.py
     $<TARGET_FILE:kvstore-server> $<TARGET_FILE:log-minimal-${version}> ${version})
-  set_tests_properties(abi.log-minimal-${version}.server PROPERTIES LABELS conformance
-    ENVIRONMENT TSAN_OPTIONS=suppressions='${CMAKE_SOURCE_DIR}/tests/support/tsan.supp')
+  set_tests_properties(abi.log-minimal-${version}.server PROPERTIES LABELS conformance)
 endforeach()
 kvs_abi_plugin(storage-memory 1.99 KINDS log state ARGS --memory)
 kvs_abi_plugin(transport-loopback 1.99 KINDS transport)

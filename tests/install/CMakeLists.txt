@@ -8,8 +8,7 @@ set_tests_properties(install.prefix PROPERTIES LABELS conformance FIXTURES_SETUP
 function(kvs_install_test name script)
   add_test(NAME install.${name} COMMAND ${CMAKE_COMMAND} -DPREFIX=${prefix} -DGENERATOR=${CMAKE_GENERATOR}
     -DWORK=${CMAKE_CURRENT_BINARY_DIR}/${name} ${ARGN} -P ${CMAKE_CURRENT_SOURCE_DIR}/${script})
-  set(properties LABELS conformance FIXTURES_REQUIRED installed TIMEOUT 600 PROCESSORS 2
-    ENVIRONMENT TSAN_OPTIONS=suppressions='${CMAKE_SOURCE_DIR}/tests/support/tsan.supp')
+  set(properties LABELS conformance FIXTURES_REQUIRED installed TIMEOUT 600 PROCESSORS 2)
   kvs_scale_timeout(properties)
   set_tests_properties(install.${name} PROPERTIES ${properties})
 endfunction()
@@ -52,8 +51,7 @@ foreach(group Source OneNode Lifecycle ThreeNodes RealRedis)
   add_test(NAME install.api-redis.${group} COMMAND ${CMAKE_SOURCE_DIR}/tests/support/needs redis-server ${CMAKE_COMMAND} -E env
     KVS_SERVER=${prefix}/bin/kvstore-server KVS_REDIS_PLUGIN=${CMAKE_CURRENT_BINARY_DIR}/api-redis/api-redis.so
     python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/api_redis_test.py ${group})
-  set(properties LABELS cluster FIXTURES_REQUIRED api-redis TIMEOUT 300
-    ENVIRONMENT TSAN_OPTIONS=suppressions='${CMAKE_SOURCE_DIR}/tests/support/tsan.supp')
+  set(properties LABELS cluster FIXTURES_REQUIRED api-redis TIMEOUT 300)
   kvs_scale_timeout(properties)
   set_tests_properties(install.api-redis.${group} PROPERTIES ${properties})
 endforeach()

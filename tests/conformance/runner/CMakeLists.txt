@@ -1,5 +1,4 @@
-set(properties LABELS conformance TIMEOUT 120
-  ENVIRONMENT TSAN_OPTIONS=suppressions='${CMAKE_SOURCE_DIR}/tests/support/tsan.supp')
+set(properties LABELS conformance TIMEOUT 120)
 kvs_scale_timeout(properties)
 foreach(group Listing Arguments Reports Cleanup)
   add_test(NAME plugin_check.${group} COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/runner_test.py

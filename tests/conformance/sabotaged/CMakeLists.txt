@@ -44,8 +44,7 @@ function(kvs_sabotage name)
     endfunction()
     include([==[${CMAKE_CURRENT_FUNCTION_LIST_DIR}/expect_caught.cmake]==])\n")
   add_test(NAME sabotaged.${name} COMMAND ${CMAKE_COMMAND} -P ${script})
-  set_tests_properties(sabotaged.${name} PROPERTIES LABELS conformance
-    ENVIRONMENT TSAN_OPTIONS=suppressions='${CMAKE_SOURCE_DIR}/tests/support/tsan.supp')
+  set_tests_properties(sabotaged.${name} PROPERTIES LABELS conformance)
 endfunction()
 
 # ---- logs and states
