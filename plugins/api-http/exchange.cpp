@@ -61,7 +61,7 @@ Task<> Exchange::serve() {
     if (!session_.has_responded()) throw std::logic_error("the handler did not respond");
     if (session_.is_streaming()) session_.end_response();
   } catch (EngineError& error) {
-    explain(request_.keyspace, &error);
+    explain(request_.keyspace, request_.group, &error);
     fail(api::error_of(error));
   } catch (const ApiError& error) {
     fail(may_have_written() ? error_after_write(error) : error);

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "api/keyspace_cache.hpp"
+
 namespace kvstore::api {
 
 struct Call::Sleep : std::suspend_always {
@@ -17,9 +19,12 @@ Call::Detached Call::run(std::shared_ptr<Call> self) {
   if (--scheduler.calls_ == 0 && scheduler.is_stopping_) scheduler.wake();
 }
 
-void Call::explain(std::string_view keyspace, sdk::EngineError* error) const {
-  if (error->status != KVS_E_UNREACHABLE || error->may_have_committed || may_have_written()) return;
-  if (auto cause = scheduler_->context().misdirection(keyspace)) *error = std::move(*cause);
+void Call::explain(std::string_view keyspace, uint64_t group, sdk::EngineError* error) const {
+  // The engine refuses kMissing with NOT_FOUND even if the keyspace has appeared since.
+  const bool may_be_misdirected = error->status == KVS_E_UNREACHABLE ||
+                                  (error->status == KVS_E_NOT_FOUND && group == Keyspace::kMissing);
+  if (!may_be_misdirected || error->may_have_committed || may_have_written()) return;
+  if (auto cause = scheduler_->context().misdirection(keyspace, group)) *error = std::move(*cause);
 }
 
 void Call::cancel() {

@@ -50,7 +50,7 @@ class Call : public std::enable_shared_from_this<Call> {
   // Must not throw, and must not wait if it starts while is_stopping().
   virtual Task<> serve() = 0;
   // Replaces `error` with Context::misdirection() if that is its cause, and nothing was written.
-  void explain(std::string_view keyspace, sdk::EngineError* error) const;
+  void explain(std::string_view keyspace, uint64_t group, sdk::EngineError* error) const;
   bool is_cancelled() const { return is_cancelled_; }  // [any-thread]
 
  private:

@@ -1,5 +1,7 @@
 #include "api/context.hpp"
 
+#include "api/keyspace_cache.hpp"
+
 namespace kvstore::api {
 
 Context::Context(const Setup& setup, const net::ServerOptions& options, const std::string& protocol,
@@ -13,10 +15,15 @@ Context::Context(const Setup& setup, const net::ServerOptions& options, const st
       queued_readers_max(engine.limits().readers_max / 64),
       pool(protocol + "-work", options.work_threads, threads_max) {}
 
-std::optional<sdk::EngineError> Context::misdirection(std::string_view keyspace) const {
+std::optional<sdk::EngineError> Context::misdirection(std::string_view keyspace,
+                                                      uint64_t group) const {
   try {
     const nlohmann::json found = keyspaces.describe(keyspace);
-    if (found.at("hosted") == true || found.at("hosts").empty()) return std::nullopt;
+    if (found.at("hosted") == true || found.at("hosts").empty()) {
+      if (group != Keyspace::kMissing) return std::nullopt;
+      return sdk::EngineError(KVS_E_UNREACHABLE, "this node has just learned of the keyspace '" +
+                                                     std::string(keyspace) + "': try again");
+    }
     std::string names;
     for (const nlohmann::json& other : found["hosts"])
       names.append(names.empty() ? "" : ", ").append(other.at("node_id").get<std::string>());

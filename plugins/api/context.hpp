@@ -35,8 +35,9 @@ class Context : public net::Service {
 
   void add_loop(net::EventLoop* loop) override;
   // Returns the error "not_hosted" if other nodes must serve the keyspace, or "keyspace_not_found".
-  // Returns UNREACHABLE if this node cannot tell whether it exists.
-  std::optional<sdk::EngineError> misdirection(std::string_view keyspace) const;
+  // Returns UNREACHABLE if this node cannot tell whether it exists, or learned of it only after
+  // the request was bound to `group`.
+  std::optional<sdk::EngineError> misdirection(std::string_view keyspace, uint64_t group) const;
   Scheduler* scheduler(size_t loop_index) const { return schedulers_[loop_index].get(); }
 
   const sdk::Engine engine;

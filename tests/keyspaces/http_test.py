@@ -89,6 +89,27 @@ def test_a_request_stays_in_its_keyspace():
               (401, "invalid_token"))
 
 
+def test_a_keyspace_that_appears_during_a_request_is_not_denied():
+    with Cluster(2) as cluster, contextlib.ExitStack() as stack:
+        waiting = []
+        for node, expected in zip(cluster.nodes, [(503, "unreachable"), (421, "not_hosted")]):
+            for method, path, body in DATA_REQUESTS:
+                if body:
+                    text = (json.dumps(body) if isinstance(body, dict) else body).encode()
+                    slow = stack.enter_context(contextlib.closing(node.connect(node.http_port)))
+                    slow.request(method, "/api/v1/keyspaces/events" + path, headers={
+                        "Content-Type": "application/json" if isinstance(body, dict) else "text/plain",
+                        "Content-Length": len(text), "Expect": "100-continue"})
+                    assert slow.sock.recv(100).startswith(b"HTTP/1.1 100")
+                    waiting.append((path, slow, text, expected))
+        create(cluster[0], "events", nodes=[cluster[0].name])
+        for path, slow, text, expected in waiting:
+            slow.send(text)
+            response = slow.getresponse()
+            equal((path, response.status, json.load(response)["error"]["code"]), (path, *expected))
+        equal(ok(cluster[0], "GET", "/keyspaces/events/kv")["items"], [])
+
+
 def test_other_nodes_redirect():
     with Cluster() as cluster:
         first, host = cluster[0], add_host(cluster)

@@ -88,7 +88,8 @@ Task<> admit(Call& call) {
   if (call.context().engine.is_removed()) throw use_another_endpoint();  // etcd would exit
   co_await refresh_node(call);
   if (call.metadata().requires_leader && !call.node().has_leader) {
-    if (const auto error = call.context().misdirection(call.context().keyspaces.own()))
+    if (const auto error =
+            call.context().misdirection(call.context().keyspaces.own(), call.keyspace().group))
       throw *error;
     throw etcd_error(Code::kUnavailable, "no leader");
   }

@@ -95,7 +95,7 @@ Task<> find_problems(Call& call, bool needs_quorum, Problems* out) {
     out->serializable_read = out->linearizable_read = "MEMBER REMOVED";
     co_return;
   }
-  const auto elsewhere = context.misdirection(context.keyspaces.own());
+  const auto elsewhere = context.misdirection(context.keyspaces.own(), call.keyspace().group);
   if (elsewhere && !context.options.monitoring_only) {
     out->space = "KEYSPACE ERROR:" + elsewhere->message;
     if (needs_quorum) out->linearizable_read = out->space;

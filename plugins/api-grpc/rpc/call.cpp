@@ -56,7 +56,7 @@ Task<> Call::serve() {
 }
 
 void Call::add_code(EngineError* error) {
-  explain(context().keyspaces.own(), error);
+  explain(context().keyspaces.own(), keyspace_->group, error);
   if (error->status == KVS_E_UNAUTHENTICATED && error->code.empty())
     error->code = sdk::unauthenticated_code(engine_call(*this));
 }

@@ -117,7 +117,7 @@ Task<> handle_batch(Context& context, const Request& request, Exchange& exchange
       exchange, call, ops, bounds, idempotent ? &*idempotent : nullptr, &results);
   // A misdirected batch gets one redirection, instead of an error for each operation.
   if (results.has_only_errors() && !exchange.may_have_written()) {
-    if (const auto error = context.misdirection(request.keyspace)) throw *error;
+    if (const auto error = context.misdirection(request.keyspace, request.group)) throw *error;
   }
   exchange.respond(results.response(summary));
 }

@@ -122,7 +122,7 @@ Task<> serve(Context& context, const Request& request, Exchange& exchange, Param
   if (const std::string* names = params.text("exclude")) plan.excluded = split_names(*names);
   // Otherwise a host-only node would report its own health as that of `default`.
   if (request.path.starts_with("/api/v1/keyspaces/")) {
-    if (const auto error = context.misdirection(request.keyspace)) throw *error;
+    if (const auto error = context.misdirection(request.keyspace, request.group)) throw *error;
   }
   const bool syncs = params.boolean("sync", false);
   kvs_call call = make_call(context, request, params, syncs ? kSyncMs : 0);

@@ -125,7 +125,8 @@ Task<> handle_delete_range(Context& context, const Request& request, Exchange& e
     } while (may_be_more && plan.limit == 0);
     exchange.respond(progress.response(may_be_more));
   } catch (const EngineError& error) {
-    if (!exchange.may_have_written() && context.misdirection(request.keyspace)) throw;
+    if (!exchange.may_have_written() && context.misdirection(request.keyspace, request.group))
+      throw;
     exchange.respond(error_response(progress.failure(api::error_of(error))));
   }
 }
