@@ -214,7 +214,8 @@ void Gate::set_fresh_ms(uint64_t fresh_ms) {
 }
 
 uint64_t Gate::deadline_ms(const kvs_call& call) const {
-  if (call.deadline_ns != 0) return call.deadline_ns / 1'000'000;
+  // Rounded up, so that the caller's own clock agrees with a timeout.
+  if (call.deadline_ns != 0) return (call.deadline_ns - 1) / 1'000'000 + 1;
   return parts_.clock->now_ms() + parts_.request_timeout_ms;
 }
 

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "plugin/slice.hpp"
+#include "runtime/clock.hpp"
 #include "server_fixture.hpp"
 
 namespace kvstore::test::engine_test {
@@ -152,6 +153,20 @@ TEST_CASE_FIXTURE(Fixture, "reads: linearizable, stale, and at a future revision
   kvs_read_options unknown = linearizable();
   unknown.consistency = 9;
   CHECK(node.open(unknown).wait().status == KVS_E_UNSUPPORTED);
+}
+
+TEST_CASE_FIXTURE(Fixture, "a call does not time out before its deadline") {
+  start();
+  REQUIRE(node.put("k", "v").wait().status == KVS_OK);
+  kvs_read_options future = linearizable();
+  future.min_revision = 100;
+  // Deadlines are in nanoseconds, and the node's clock in milliseconds.
+  for (uint64_t i = 0; i < 100; ++i) {
+    const uint64_t timeout_ms = 1 + i % 10;
+    const uint64_t deadline_ns = node.call_for(timeout_ms).deadline_ns;
+    REQUIRE(node.open(future, timeout_ms).wait().status == KVS_E_TIMEOUT);
+    REQUIRE(node::runtime::boot_time_ns() >= deadline_ns);
+  }
 }
 
 TEST_CASE_FIXTURE(Fixture, "reads at old revisions, until they are compacted") {
