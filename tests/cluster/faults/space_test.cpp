@@ -101,7 +101,8 @@ void fill_to_the_end(const std::string& engine) {
   faults.cluster().wait_until("writes to resume", [&] {
     return faults.node(1).http("PUT", "/api/v1/kv/after", "value").status == 200;
   });
-  check_all_run(faults);
+  // A quorum accepts writes while the third node may still be starting.
+  for (size_t i = 0; i < faults.size(); ++i) faults.cluster().wait_healthy(faults.node(i));
   faults.settle();
   CHECK(faults.cluster().get(faults.node(2), "after") == "value");
 }

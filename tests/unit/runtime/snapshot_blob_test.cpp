@@ -148,6 +148,7 @@ TEST_CASE_FIXTURE(Fixture, "a slow download ends while the disk is nearly full")
   node.options.node.disk_reserve_bytes = uint64_t{1} << 60;
   node.options.limits.blob_idle_ms_on_low_disk = 0;
   start();
+  (void)node.get("k");  // there is no snapshot before the first entry is applied
   kvs_blob* blob = nullptr;
   REQUIRE(node.open_blob(&blob) == KVS_OK);
   TestServer::Blob last;
