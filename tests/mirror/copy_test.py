@@ -73,7 +73,8 @@ def test_a_ttl_ends_only_on_a_primary():
 def test_a_revision_of_many_pages():
     with Cluster() as source, Cluster() as standby, Mirror(source, standby) as running:
         await_copy(source, standby)
-        numbers = range(40 // OVERHEAD)  # the transaction has 7 s, also under a sanitizer
+        # A page has 8 MiB.  The transaction has 7 s, also under a sanitizer.
+        numbers = range(max(9, 40 // OVERHEAD))
         for n in numbers:
             put(source, str(n), os.urandom(MIB))
         source[0].kv.Txn(success=[{"request_put": {"key": b"%d" % n, "ignore_value": True}} for n in numbers])
