@@ -1,7 +1,10 @@
 cmake_minimum_required(VERSION 3.25)
 project(api_redis LANGUAGES CXX)
 find_package(kvstore 0.1 REQUIRED)
-find_package(Boost 1.74 REQUIRED CONFIG)
+if(POLICY CMP0167) # Boost's headers alone suffice, and only CMake's own module finds them
+  cmake_policy(SET CMP0167 OLD)
+endif()
+find_package(Boost 1.74 REQUIRED)
 find_package(nlohmann_json REQUIRED)
 find_package(Threads REQUIRED)
 kvs_add_plugin(NAME api-redis SOURCES server.cpp session.cpp
