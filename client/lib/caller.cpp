@@ -49,9 +49,9 @@ bool is_state_machine_error(const Error& error) {
 struct Caller::Progress {
   Deadline deadline;
   milliseconds backoff = kBackoffFirst;
-  milliseconds retry_after{0};
-  size_t servers_left = 0;     // in this round
-  bool any_connected = false;  // in this round, to a server of the right cluster
+  milliseconds retry_after = kBackoffLast;  // unless a server has responded in this round
+  size_t servers_left = 0;                  // in this round
+  bool any_connected = false;               // in this round, to a server of the right cluster
   bool any_other_cluster = false;
   int hops = 0;
   std::vector<size_t> redirects;    // of the last attempt, as indexes of connections
@@ -334,6 +334,7 @@ bool Caller::wait_for_next_round(Progress& progress) const {
   if (left <= wait + std::min(kAttemptMin, timeout_ / 3)) return false;
   sleep_unless_cancelled(limits_, wait);
   progress.backoff = std::min(progress.backoff * 2, kBackoffLast);
+  progress.retry_after = kBackoffLast;
   progress.hops = 0;
   return true;
 }

@@ -130,6 +130,13 @@ TEST_CASE("a dropped read goes to the next server, a dropped write does not") {
   CHECK(bad.requests().size() == 2);
 }
 
+TEST_CASE("retries slow down while connections are lost") {
+  ScriptedServer bad([](const SeenRequest&) { return dropped(); });
+  Client reader = connect({bad.url()}, 2000);
+  REQUIRE_FALSE(reader.get("k"));
+  CHECK(bad.requests().size() <= 7);  // the pauses double from 50 to 500 ms
+}
+
 TEST_CASE("a silent server costs a read only its share of the time, a write all of it") {
   ScriptedServer silent([](const SeenRequest&) { return hung(); });
   ScriptedServer good([](const SeenRequest&) { return item_reply(); });
