@@ -228,12 +228,14 @@ TEST_CASE("filled-disks-survive-large-deletes-in-many-encrypted-keyspaces") {
   for (uint32_t i = 0; i < kKeysPerBatch; ++i)
     operations += R"(,{"op":"delete","key":")" + std::to_string(i) + "\"}";
   const std::string batch = R"({"operations":[)" + operations.substr(1) + "]}";
+  const std::string path = "/batch?timeout=" + std::to_string(10 * kSanitizerOverhead) + "s";
   const FreeSpaceWatch watch(faults);
   {
     std::vector<std::jthread> clients;
     for (uint32_t i = 0; i < kKeyspaces; ++i) {
       clients.emplace_back([&, i] {
-        CHECK(faults.node(0).http("POST", root_of(i) + "/batch", batch, kJson).status == 200);
+        const HttpAnswer answer = faults.node(0).http("POST", root_of(i) + path, batch, kJson);
+        CHECK_MESSAGE(answer.status == 200, answer.body.substr(0, 500));
       });
     }
   }
