@@ -20,6 +20,7 @@ namespace {
 
 constexpr uint64_t kMiB = 1 << 20;
 constexpr size_t kValueBytes = 500'000;
+constexpr uint64_t kDefaultReserveMiB = 256;
 
 struct Setup {
   std::string engine = "default";
@@ -129,6 +130,11 @@ void create_keyspaces(FaultCluster& faults, uint32_t count) {
   }
 }
 
+// A sanitizer gets fewer keyspaces, each with the same share of the disk.
+constexpr uint64_t disk_for_keyspaces(uint64_t full_size_mib) {
+  return (kDefaultReserveMiB + (full_size_mib - kDefaultReserveMiB) / kSanitizerOverhead) * kMiB;
+}
+
 void fill_and_recover(Setup setup) {
   if (const char* chosen = std::getenv("KVS_DISK_MIB")) setup.disk_mib = std::stoull(chosen);
   FaultCluster faults("filling", {.engines = {setup.engine, setup.engine, setup.engine},
@@ -160,7 +166,7 @@ void fill_and_recover(Setup setup) {
 
 TEST_CASE("filled-disks-recover-by-deletes") {
   KVS_NEEDS(no_loop_disk());
-  fill_and_recover({.disk_mib = 512, .reserve_mib = 256});
+  fill_and_recover({.disk_mib = 512, .reserve_mib = kDefaultReserveMiB});
 }
 TEST_CASE("filled-disks-with-a-small-reserve-recover-by-deletes") {
   KVS_NEEDS(no_loop_disk());
@@ -185,11 +191,11 @@ TEST_CASE("filled-disks-recover-if-only-a-follower-is-full") {
 
 TEST_CASE("filled-disks-recover-after-a-burst-into-many-keyspaces") {
   KVS_NEEDS(no_loop_disk());
-  constexpr uint32_t kKeyspaces = 32;
+  constexpr uint32_t kKeyspaces = 32 / kSanitizerOverhead;
   FaultCluster faults("filling", {.engines = {"default", "default", "default"},
                                   .network = false,
-                                  .disk_bytes = 2048 * kMiB,
-                                  .disk_reserve_bytes = 256 * kMiB});
+                                  .disk_bytes = disk_for_keyspaces(2048),
+                                  .disk_reserve_bytes = kDefaultReserveMiB * kMiB});
   create_keyspaces(faults, kKeyspaces);
   const FreeSpaceWatch watch(faults);
   std::atomic<uint32_t> keys{0};
@@ -209,12 +215,12 @@ TEST_CASE("filled-disks-recover-after-a-burst-into-many-keyspaces") {
 // With encryption, a delete writes its values again, and one batch cannot be split.
 TEST_CASE("filled-disks-survive-large-deletes-in-many-encrypted-keyspaces") {
   KVS_NEEDS(no_loop_disk());
-  constexpr uint32_t kKeyspaces = 12, kKeysPerBatch = 128;
+  constexpr uint32_t kKeyspaces = 12 / kSanitizerOverhead, kKeysPerBatch = 128;
   const std::string key_source = "command:/bin/echo q7Vd1xYb9sT0mKc3uLw8eRn5aZp2hGf6jXo4iBy+D/E=";
   FaultCluster faults("filling", {.engines = {"default"},
                                   .network = false,
-                                  .disk_bytes = 3584 * kMiB,
-                                  .disk_reserve_bytes = 256 * kMiB,
+                                  .disk_bytes = disk_for_keyspaces(3584),
+                                  .disk_reserve_bytes = kDefaultReserveMiB * kMiB,
                                   .settings = {"encryption.key=" + key_source}});
   create_keyspaces(faults, kKeyspaces);
   std::atomic<uint32_t> keys{0};
