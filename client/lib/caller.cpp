@@ -49,9 +49,9 @@ bool is_state_machine_error(const Error& error) {
 struct Caller::Progress {
   Deadline deadline;
   milliseconds backoff = kBackoffFirst;
-  milliseconds retry_after = kBackoffLast;  // unless a server has responded in this round
-  size_t servers_left = 0;                  // in this round
-  bool any_connected = false;               // in this round, to a server of the right cluster
+  milliseconds pause_max{0};   // after this round
+  size_t servers_left = 0;     // in this round
+  bool any_connected = false;  // in this round, to a server of the right cluster
   bool any_other_cluster = false;
   int hops = 0;
   std::vector<size_t> redirects;    // of the last attempt, as indexes of connections
@@ -130,6 +130,7 @@ Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
     progress.servers_left = connections_.size();
     progress.any_connected = false;
     progress.any_other_cluster = false;
+    progress.pause_max = call.is_urgent ? kBackoffFirst : kBackoffLast;
     progress.notes.clear();
     while (progress.servers_left > 0) {
       const Step step = attempt(call, progress);
@@ -302,7 +303,7 @@ Caller::Step Caller::handle_error_response(const Call& call, const HttpResponse&
   }
   progress.notes.emplace_back(url, failure.error.message);
   progress.last_error = std::move(failure.error);
-  progress.retry_after = failure.retry_after;
+  progress.pause_max = failure.retry_after;
   if (failure.redirects.empty() || progress.hops >= kLeaderHopsMax) return Step::kNextServer;
   const bool from_tls = connections_[current_].endpoint().tls;
   for (const Endpoint& server : failure.redirects)
@@ -329,12 +330,13 @@ Caller::Step Caller::handle_too_old(Error error, Progress& progress) const {
 
 bool Caller::wait_for_next_round(Progress& progress) const {
   const auto left = std::chrono::duration_cast<milliseconds>(progress.deadline - Clock::now());
+  const auto spare = left - std::min(kAttemptMin, timeout_ / 3);
+  if (spare <= kBackoffFirst) return false;
   // Retry-After is only a general estimate.  A few earlier retries find a new leader sooner.
-  const auto wait = std::min(progress.backoff, std::max(progress.retry_after, kBackoffFirst));
-  if (left <= wait + std::min(kAttemptMin, timeout_ / 3)) return false;
-  sleep_unless_cancelled(limits_, wait);
+  // Near the deadline, the pauses shrink so that the remaining time is used.
+  const auto wait = std::min({progress.backoff, progress.pause_max, spare / 2});
+  sleep_unless_cancelled(limits_, std::max(wait, kBackoffFirst));
   progress.backoff = std::min(progress.backoff * 2, kBackoffLast);
-  progress.retry_after = kBackoffLast;
   progress.hops = 0;
   return true;
 }

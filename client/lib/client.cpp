@@ -309,6 +309,7 @@ Result<Lease> Client::keep_alive(uint64_t id) {
   // A keep-alive is safe to retry, so treat it as a read.
   Call call = read_call(lease_target(id) + "/keepalive");
   call.request.method = "POST";
+  call.is_urgent = true;  // the lease could expire during a long pause
   auto response = impl_->run(call);
   if (!response) return response.error();
   return lease_result(*response);

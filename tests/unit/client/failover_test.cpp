@@ -134,7 +134,25 @@ TEST_CASE("retries slow down while connections are lost") {
   ScriptedServer bad([](const SeenRequest&) { return dropped(); });
   Client reader = connect({bad.url()}, 2000);
   REQUIRE_FALSE(reader.get("k"));
-  CHECK(bad.requests().size() <= 7);  // the pauses double from 50 to 500 ms
+  CHECK(bad.requests().size() <= 10);  // the pauses double from 50 to 500 ms, and halve at the end
+}
+
+TEST_CASE("a long pause does not end the retries early") {
+  using namespace std::chrono_literals;
+  ScriptedServer bad([](const SeenRequest&) { return dropped(); });
+  Client reader = connect({bad.url()}, 1000);
+  // The shortest pause and the shortest attempt take 300 ms.
+  const auto last_chance = std::chrono::steady_clock::now() + 700ms - 1ms;
+  REQUIRE_FALSE(reader.get("k"));
+  CHECK(std::chrono::steady_clock::now() >= last_chance);
+}
+
+TEST_CASE("a keep-alive does not slow down while connections are lost") {
+  int drops = 30;  // more than a call that backs off sends
+  ScriptedServer server([&](const SeenRequest&) {
+    return drops-- > 0 ? dropped() : json_reply(200, R"({"id":7,"ttl_ms":3000})");
+  });
+  CHECK(connect({server.url()}).keep_alive(7));
 }
 
 TEST_CASE("a silent server costs a read only its share of the time, a write all of it") {
