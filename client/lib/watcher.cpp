@@ -29,11 +29,11 @@ Result<WatchEnd> Watcher::run() {
   milliseconds backoff = kReconnectDelayFirst;
   for (size_t turn = 0; !result_; ++turn) {
     Connection& connection = connections_[turn % connections_.size()];
-    if (turn % connections_.size() == 0 && turn != 0 && !received_data_) {
-      // Every server has been tried without success.
+    if (turn % connections_.size() == 0 && turn != 0) {
+      // Pause after data too, because a proxy may cut each stream as soon as it begins.
       const auto left =
           std::chrono::duration_cast<milliseconds>(reconnect_deadline_ - Clock::now());
-      if (left <= backoff) {
+      if (!received_data_ && left <= backoff) {
         return Error{ErrorKind::kUnreachable, "unreachable",
                      "no server can serve the watch" + notes_};
       }

@@ -75,6 +75,17 @@ TEST_CASE("a watch resumes on a new connection where the last one ended") {
   CHECK(b.requests().back().query == "prefix=&from_revision=8");
 }
 
+TEST_CASE("a watch pauses before it reconnects, also after it has received data") {
+  using namespace std::chrono_literals;
+  int asked = 0;
+  ScriptedServer server(
+      [&](const SeenRequest&) { return lines(++asked <= 10 ? progress(1) : put(2, "a")); });
+  Client client = connect({server.url()});
+  const auto earliest = std::chrono::steady_clock::now() + 10 * 50ms;
+  REQUIRE(Log().follow(client, {}, "2a"));
+  CHECK(std::chrono::steady_clock::now() >= earliest);
+}
+
 TEST_CASE("a response cut in the middle of a line loses and repeats nothing") {
   int asked = 0;
   ScriptedServer server([&](const SeenRequest&) {
