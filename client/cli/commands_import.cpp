@@ -106,7 +106,8 @@ class ImportWriter {
     const auto has_others = replaced != nullptr ? has_other_keys(client_, *replaced) : false;
     if (has_others && *has_others) {
       const std::string option = "--revision " + std::to_string(target);
-      return warn_unraised("the store has other keys; to discard their history, pass " + option);
+      return warn_unraised("the store has other keys. Restart those clients, or pass " + option +
+                           ", which discards the history of all keys");
     }
     client::Result<client::CompactResult> raised = client::CompactResult();
     if (!has_others) raised = has_others.error();
