@@ -8,6 +8,7 @@
 
 #include "client_program.hpp"
 #include "support/cluster.hpp"
+#include "support/sanitizer.hpp"
 
 namespace kvstore::test::flow_test {
 namespace {
@@ -116,7 +117,9 @@ TEST_CASE("load-generator") {
   cluster.boot(3);
   std::string servers;
   for (const std::string& url : cluster.urls()) servers += (servers.empty() ? "" : ",") + url;
-  const std::string common = " --format json --keys 50 --warmup 0ms";
+  // On each node, ThreadSanitizer pauses the first scan for seconds to read the symbols.
+  const std::string common = " --format json --keys 50 --warmup 0ms --timeout " +
+                             std::to_string(5 * kSanitizerOverhead) + "s";
   const auto closed = run_client(servers,
                                  "bench --preload --count 2000 --mix "
                                  "put=40,get=40,delete=10,list=10 --value-bytes 1..5000" +
