@@ -136,13 +136,11 @@ def test_a_directory_of_etcd_is_refused_and_migrated():
                 for path in [folder, *folder.rglob("*")]}
     with Etcd() as etcd, members(3) as nodes:
         revision = etcd.kv.Put(key=b"k", value=b"v").header.revision
-        etcd.process.terminate()
-        etcd.wait_exit()
+        etcd.stop()
         behind = shutil.copytree(etcd.data_dir, nodes[0].data_dir.with_name("behind"))
         etcd.start()
         wait_for("etcd", lambda: etcd.auth.RoleAdd(name="late"))  # at the same revision
-        etcd.process.terminate()
-        etcd.wait_exit()
+        etcd.stop()
         etcd.data_dir.chmod(0o755)
         before = files(etcd.data_dir)
         message = run(*nodes[0].command()[2:], f"--data-dir={etcd.data_dir}", code=1)[1]

@@ -154,6 +154,13 @@ class Etcd(_Fixture, Server):
             wait_for("etcd to be ready", lambda: self.kv.Range(key=b"ready"))
             yield self
 
+    def stop(self):
+        """Leaves a database file with every write."""
+        # Just after its start, etcd dies of SIGTERM without committing its database.
+        self.maintenance.Defragment()
+        self.process.terminate()
+        self.wait_exit()
+
     def version(self):
         """Returns a tuple such as (3, 4, 23)."""
         text = json.loads(self.request("GET", "/version")[1])["etcdserver"]
