@@ -3,6 +3,8 @@ import base64
 import json
 from urllib.parse import urlencode
 
+from harness import OVERHEAD
+
 
 def call(node, method, path, body=None, headers=None, **query):
     """Returns the status and the decoded body of a request below /api/v1."""
@@ -33,4 +35,5 @@ def put_all(node, pairs):
     puts = [{"op": "put", "key_base64": encode(key), "value": encode(value)}
             for key, value in pairs.items()]
     for first in range(0, len(puts), 1000):
-        ok(node, "POST", "/batch", {"operations": puts[first:first + 1000]})
+        batch = {"operations": puts[first:first + 1000]}
+        ok(node, "POST", "/batch", batch, timeout=f"{10 * OVERHEAD}s")

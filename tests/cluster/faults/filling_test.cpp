@@ -234,7 +234,8 @@ TEST_CASE("filled-disks-survive-large-deletes-in-many-encrypted-keyspaces") {
   for (uint32_t i = 0; i < kKeysPerBatch; ++i)
     operations += R"(,{"op":"delete","key":")" + std::to_string(i) + "\"}";
   const std::string batch = R"({"operations":[)" + operations.substr(1) + "]}";
-  const std::string path = "/batch?timeout=" + std::to_string(10 * kSanitizerOverhead) + "s";
+  // Beside other load, 1.5 GiB can take longer than the default of 10 s.
+  const std::string path = "/batch?timeout=" + std::to_string(25 * kSanitizerOverhead) + "s";
   const FreeSpaceWatch watch(faults);
   {
     std::vector<std::jthread> clients;
