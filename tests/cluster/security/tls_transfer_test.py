@@ -8,6 +8,7 @@ import json
 import random
 import socket
 import ssl
+import statistics
 import subprocess
 import threading
 
@@ -142,11 +143,13 @@ def test_idle_connections_are_small():
             for connection in connections:
                 probe(connection)
             return connections
-        first = [open_connections(10) for _ in range(3)]
-        before = node.rss()
-        more = [open_connections(10) for _ in range(10)]
-        size = (node.rss() - before) // 100
-        print(f"{size} bytes for each connection, after {len(first + more) * 10}")
+        held, sizes = [], []
+        for _ in range(13):
+            before = node.rss()
+            held += open_connections(10)
+            sizes.append((node.rss() - before) // 10)
+        print("bytes for each connection:", sizes)
+        size = statistics.median(sizes)  # the node also grows now and then for other reasons
         assert SANITIZED or size < 32 << 10  # OpenSSL's two buffers alone would exceed this
 
 
