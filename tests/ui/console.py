@@ -5,10 +5,10 @@ from pathlib import Path
 from urllib.parse import quote, urlsplit
 
 from browser import chromium
-from harness import BUILD, Cluster, equal
+from harness import BUILD, OVERHEAD, Cluster, equal
 from routes.api import ok
 
-SETTINGS = {"raft.election_timeout_ms": 5000}
+SETTINGS = {"raft.election_timeout_ms": 5000, "limits.request_timeout_ms": 5000 * OVERHEAD}
 HOSTILE = """<img src=x onerror="console.error(1)"></p>'&amp;%2f?#键"""
 SCREENSHOTS = BUILD / "tests/ui/screenshots"
 AUDIT_SCRIPT = Path(__file__).with_name("audit.js").read_text()
