@@ -48,7 +48,8 @@
 namespace kvstore::host {
 namespace {
 
-constexpr std::chrono::seconds kStopTimeout{5};
+// One step of a large delete can take seconds.  The systemd unit kills the process after 15 s.
+constexpr std::chrono::seconds kStopTimeout{12};
 constexpr std::chrono::seconds kFinalMessageTimeout{1};
 
 constexpr int kStderrMsMax = 1'000;

@@ -4,6 +4,7 @@
 // checking the guarantee.
 #include <filesystem>
 #include <functional>
+#include <thread>
 
 #include <doctest/doctest.h>
 
@@ -99,6 +100,18 @@ TEST_CASE("shutdown-on-a-stalled-disk-exits-with-a-reason") {
     stop_with_stalled(faults, faults.node(0).data_dir().parent_path(),
                       [](Node& node) { CHECK(node.stop() == 1); });
   }
+}
+
+// A busy machine may need this long for one step of a large delete.
+TEST_CASE("shutdown-outwaits-a-slow-disk") {
+  FaultCluster faults("slow-stop", {.engines = {"default"}, .network = false});
+  stop_with_stalled(faults, faults.node(0).data_dir() / "", [&](Node& node) {
+    const std::jthread disk([&] {
+      std::this_thread::sleep_for(seconds(6));
+      faults.io(0).stall(false);
+    });
+    CHECK(node.stop() == 0);
+  });
 }
 
 // The state store stalls but the log does not, so a write commits without being applied.
