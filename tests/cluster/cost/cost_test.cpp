@@ -70,6 +70,8 @@ class OneCore {
     cpu_set_t one{};
     CPU_SET(static_cast<size_t>(::sched_getcpu()), &one);
     REQUIRE(::sched_setaffinity(0, sizeof one, &one) == 0);
+    // A real-time policy also keeps other processes from changing the order of the threads.
+    if (!kIsSanitized && ::sched_setscheduler(0, SCHED_RR, &kLowestRealTime) == 0) return;
     WARN(::sched_setscheduler(0, SCHED_BATCH, &kNoPriority) == 0);
   }
   ~OneCore() {
@@ -79,6 +81,7 @@ class OneCore {
 
  private:
   static constexpr sched_param kNoPriority{};
+  static constexpr sched_param kLowestRealTime{1};
   const int old_policy_ = ::sched_getscheduler(0);
   cpu_set_t old_cores_{};
 };
