@@ -7,6 +7,7 @@ import contextlib
 import http.client
 import json
 import os
+import signal
 import socket
 import subprocess
 import tempfile
@@ -26,12 +27,12 @@ def free_ports():
 
 
 @contextlib.contextmanager
-def run_cluster(folder, ports, *flags):
+def run_cluster(folder, ports, *flags, stderr=None):
     """Runs the script and its suggested commands.  Stops it at the end."""
     script = Program([ROOT / "scripts/run-cluster", "--no-build", "--etcd", "--nodes", NODES,
                       "--dir", folder / "my cluster", *flags,
                       *(word for pair in ports.items() for word in pair)],
-                     env=os.environ | {"KVS_BUILD": str(BUILD)})
+                     env=os.environ | {"KVS_BUILD": str(BUILD)}, stderr=stderr)
     try:
         lines = []
         while not lines or not lines[-1].startswith("The cluster runs until"):
@@ -46,7 +47,7 @@ def run_cluster(folder, ports, *flags):
         for line in lines:
             if " key create " in line:
                 assert b"kvk1_" in subprocess.check_output(["bash", "-c", line], timeout=TIMEOUT)
-        yield
+        yield script
     finally:
         script.process.terminate()
         status = script.process.wait(TIMEOUT)
@@ -76,6 +77,15 @@ def test_a_restart_keeps_the_engines():
             with run_cluster(Path(name), ports, *flags):
                 identity = Path(name) / "my cluster/node2/node.json"
                 assert "storage-sqlite" in identity.read_text()
+
+
+def test_a_node_that_must_be_killed_is_named():
+    with (tempfile.TemporaryDirectory() as name,
+          run_cluster(Path(name), choose_ports(), stderr=subprocess.STDOUT) as script):
+        pid = script.process.pid
+        _, node2 = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
+        os.kill(int(node2), signal.SIGSTOP)
+    equal(list(iter(script.receive, None))[-1], "scripts/run-cluster: still running after 15 s, killed: node2")
 
 
 def test_secure():
