@@ -213,7 +213,6 @@ void GrpcReply::add_error(const v1::Error& error) {
   if (response_.status == 0) {
     start(error.header(), static_cast<int>(std::min<uint64_t>(error.http_status(), 599)));
     response_.headers.emplace_back("ETag", entity_tag(error.current_revision()));
-    if (error.retryable()) response_.headers.emplace_back("Retry-After", "1");
     response_.body = line_of(document);
   } else if (http_.sink && (request_.method() == "Export" || request_.method() == "Watch")) {
     write_line(document);

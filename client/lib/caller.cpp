@@ -43,6 +43,13 @@ bool is_state_machine_error(const Error& error) {
   return error.kind == ErrorKind::kConditionFailed || error.code == "idempotency_mismatch";
 }
 
+// Retry-After is not used: it counts in seconds, which is too long to find a new leader.
+milliseconds pause_max_after(const Call& call, const Error& error) {
+  const bool is_overloaded = error.code == "busy" || error.code == "too_many_logins";
+  const bool is_redirect = error.http_status == 421;
+  return is_redirect || (call.is_urgent && !is_overloaded) ? kBackoffFirst : kBackoffLast;
+}
+
 }  // namespace
 
 // The retry state of one call.
@@ -303,7 +310,7 @@ Caller::Step Caller::handle_error_response(const Call& call, const HttpResponse&
   }
   progress.notes.emplace_back(url, failure.error.message);
   progress.last_error = std::move(failure.error);
-  progress.pause_max = failure.retry_after;
+  progress.pause_max = pause_max_after(call, *progress.last_error);
   if (failure.redirects.empty() || progress.hops >= kLeaderHopsMax) return Step::kNextServer;
   const bool from_tls = connections_[current_].endpoint().tls;
   for (const Endpoint& server : failure.redirects)
@@ -332,7 +339,6 @@ bool Caller::wait_for_next_round(Progress& progress) const {
   const auto left = std::chrono::duration_cast<milliseconds>(progress.deadline - Clock::now());
   const auto spare = left - std::min(kAttemptMin, timeout_ / 3);
   if (spare <= kBackoffFirst) return false;
-  // Retry-After is only a general estimate.  A few earlier retries find a new leader sooner.
   // Near the deadline, the pauses shrink so that the remaining time is used.
   const auto wait = std::min({progress.backoff, progress.pause_max, spare / 2});
   sleep_unless_cancelled(limits_, std::max(wait, kBackoffFirst));

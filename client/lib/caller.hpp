@@ -20,7 +20,7 @@ struct Call {
   HttpRequest request;
   bool is_write = false;
   bool reads_keys = false;  // ClientOptions::read_from applies
-  bool is_urgent = false;   // backs off only if a server asks for it
+  bool is_urgent = false;   // backs off only if a server is overloaded
   RequestId request_id;     // if set, the write takes effect only once across retries
   // For a write with an id: returns true if a successful response is partial and should be retried.
   // If the retries fail, the partial response is returned.

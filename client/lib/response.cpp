@@ -88,8 +88,6 @@ ErrorResponse read_error_response(const HttpResponse& response, bool is_write) {
     if (response.status == 421 && out.retryable) out.redirects = redirects_of(*error);
   }
   out.error.current_revision = read_etag(response);
-  const uint64_t seconds = number_or_zero(response.header("Retry-After"));
-  out.retry_after = std::chrono::seconds(std::min<uint64_t>(seconds, 3600));
   return out;
 }
 

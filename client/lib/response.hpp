@@ -1,7 +1,6 @@
 // Interprets server responses.
 #pragma once
 
-#include <chrono>
 #include <string>
 #include <vector>
 
@@ -20,7 +19,6 @@ struct ErrorResponse {
   bool retryable = false;  // safe to retry later or on another server
   // The servers that accept this request instead: the leader, or the hosts of the keyspace.
   std::vector<Endpoint> redirects;
-  std::chrono::milliseconds retry_after{0};
 };
 
 // Parses an unsuccessful response.  If `is_write` is true and the response does not state the

@@ -25,7 +25,6 @@ namespace {
 void check_response(const client::HttpResponse& response) {
   for (const bool is_write : {false, true}) {
     const client::ErrorResponse refusal = client::read_error_response(response, is_write);
-    KVS_ASSERT(refusal.retry_after <= std::chrono::hours(1));
     // A request that may have been applied must not be retried automatically.
     const bool unknown = refusal.error.kind == client::ErrorKind::kUnknownOutcome;
     KVS_ASSERT(!(is_write && unknown && (refusal.retryable || !refusal.redirects.empty())));

@@ -147,12 +147,32 @@ TEST_CASE("a long pause does not end the retries early") {
   CHECK(std::chrono::steady_clock::now() >= last_chance);
 }
 
-TEST_CASE("a keep-alive does not slow down while connections are lost") {
-  int drops = 30;  // more than a call that backs off sends
-  ScriptedServer server([&](const SeenRequest&) {
-    return drops-- > 0 ? dropped() : json_reply(200, R"({"id":7,"ttl_ms":3000})");
-  });
-  CHECK(connect({server.url()}).keep_alive(7));
+TEST_CASE("a keep-alive does not slow down during an outage") {
+  Reply no_leader = error_reply(503, "unreachable", true, "no");
+  no_leader.headers["Retry-After"] = "1";
+  for (const Reply& failure : {dropped(), no_leader, json_reply(429, "from a proxy")}) {
+    CAPTURE(failure.body);
+    int failures = 30;  // more than a call that backs off sends
+    ScriptedServer server([&](const SeenRequest&) {
+      return failures-- > 0 ? failure : json_reply(200, R"({"id":7,"ttl_ms":3000})");
+    });
+    CHECK(connect({server.url()}).keep_alive(7));
+  }
+}
+
+TEST_CASE("a keep-alive slows down for an overloaded server") {
+  for (const Reply& refusal :
+       {error_reply(503, "busy", true, "no"), error_reply(429, "too_many_logins", true, "no")}) {
+    ScriptedServer server([&](const SeenRequest&) { return refusal; });
+    REQUIRE_FALSE(connect({server.url()}, 2000).keep_alive(7));
+    CHECK(server.requests().size() <= 10);
+  }
+}
+
+TEST_CASE("retries slow down after a proxy's error") {
+  ScriptedServer proxy([](const SeenRequest&) { return json_reply(503, "no upstream"); });
+  REQUIRE_FALSE(connect({proxy.url()}, 2000).get("k"));
+  CHECK(proxy.requests().size() <= 10);
 }
 
 TEST_CASE("a silent server costs a read only its share of the time, a write all of it") {
