@@ -13,7 +13,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from harness import BUILD, ROOT, TIMEOUT, Program, equal, free_port, tls_context
+from harness import BUILD, ROOT, TIMEOUT, Program, equal, free_port, spawn, tls_context
 
 NODES = 2
 
@@ -26,13 +26,21 @@ def free_ports():
             return port
 
 
+def command(folder, ports, *flags):
+    return ["env", "--default-signal", f"KVS_BUILD={BUILD}", ROOT / "scripts/run-cluster", "--no-build", "--etcd",
+            "--nodes", NODES, "--dir", folder / "my cluster", *flags, *(word for pair in ports.items() for word in pair)]
+
+
+def nodes_of(script):
+    pids = Path(f"/proc/{script.pid}/task/{script.pid}/children").read_text().split()
+    equal(len(pids), NODES)
+    return list(map(int, pids))
+
+
 @contextlib.contextmanager
 def run_cluster(folder, ports, *flags, stderr=None):
     """Runs the script and its suggested commands.  Stops it at the end."""
-    script = Program([ROOT / "scripts/run-cluster", "--no-build", "--etcd", "--nodes", NODES,
-                      "--dir", folder / "my cluster", *flags,
-                      *(word for pair in ports.items() for word in pair)],
-                     env=os.environ | {"KVS_BUILD": str(BUILD)}, stderr=stderr)
+    script = Program(command(folder, ports, *flags), stderr=stderr)
     try:
         lines = []
         while not lines or not lines[-1].startswith("The cluster runs until"):
@@ -82,10 +90,23 @@ def test_a_restart_keeps_the_engines():
 def test_a_node_that_must_be_killed_is_named():
     with (tempfile.TemporaryDirectory() as name,
           run_cluster(Path(name), choose_ports(), stderr=subprocess.STDOUT) as script):
-        pid = script.process.pid
-        _, node2 = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
-        os.kill(int(node2), signal.SIGSTOP)
+        os.kill(nodes_of(script.process)[1], signal.SIGSTOP)
     equal(list(iter(script.receive, None))[-1], "scripts/run-cluster: still running after 15 s, killed: node2")
+
+
+def test_the_nodes_stop_when_the_output_is_closed():
+    for cause in signal.SIGTERM, signal.SIGHUP:
+        with tempfile.TemporaryDirectory() as name:
+            script = spawn(command(Path(name), choose_ports()), stdout=subprocess.PIPE, text=True)
+            assert any(line.startswith("The cluster runs until") for line in script.stdout)
+            nodes = nodes_of(script)
+            script.stdout.close()
+            script.send_signal(cause)
+            script.wait(TIMEOUT)
+            survivors = [pid for pid in nodes if Path(f"/proc/{pid}").exists()]
+            for pid in survivors:
+                os.kill(pid, signal.SIGKILL)
+            equal(survivors, [])
 
 
 def test_secure():
