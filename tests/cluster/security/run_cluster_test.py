@@ -11,6 +11,7 @@ import signal
 import socket
 import subprocess
 import tempfile
+import time
 from pathlib import Path
 
 from harness import BUILD, ROOT, TIMEOUT, Program, equal, free_port, spawn, tls_context
@@ -94,19 +95,34 @@ def test_a_node_that_must_be_killed_is_named():
     equal(list(iter(script.receive, None))[-1], "scripts/run-cluster: still running after 15 s, killed: node2")
 
 
+@contextlib.contextmanager
+def leaving_no_node():
+    """Starts the script.  The caller stops it."""
+    with tempfile.TemporaryDirectory() as name:
+        script = spawn(command(Path(name), choose_ports()), stdout=subprocess.PIPE, text=True)
+        assert any(line.startswith("The cluster runs until") for line in script.stdout)
+        nodes = nodes_of(script)
+        yield script
+        script.wait(TIMEOUT)
+        survivors = [pid for pid in nodes if Path(f"/proc/{pid}").exists()]
+        for pid in survivors:
+            os.kill(pid, signal.SIGKILL)
+        equal(survivors, [])
+
+
 def test_the_nodes_stop_when_the_output_is_closed():
     for cause in signal.SIGTERM, signal.SIGHUP:
-        with tempfile.TemporaryDirectory() as name:
-            script = spawn(command(Path(name), choose_ports()), stdout=subprocess.PIPE, text=True)
-            assert any(line.startswith("The cluster runs until") for line in script.stdout)
-            nodes = nodes_of(script)
+        with leaving_no_node() as script:
             script.stdout.close()
             script.send_signal(cause)
-            script.wait(TIMEOUT)
-            survivors = [pid for pid in nodes if Path(f"/proc/{pid}").exists()]
-            for pid in survivors:
-                os.kill(pid, signal.SIGKILL)
-            equal(survivors, [])
+
+
+def test_the_nodes_stop_after_a_burst_of_signals():
+    for _ in range(3):
+        with leaving_no_node() as script:
+            for cause in [signal.SIGTERM, signal.SIGHUP, signal.SIGINT] * 30:
+                script.send_signal(cause)
+                time.sleep(20e-6)
 
 
 def test_secure():
