@@ -16,7 +16,7 @@ kvs_library(kvstore_runtime
           keyspaces/replica_set.cpp keyspaces/shared_log.cpp keyspaces/shared_sender.cpp
           peers/peer_authenticator.cpp peers/peer_metrics.cpp peers/transport_host.cpp
           replica/apply_thread.cpp replica/backup_finder.cpp replica/key_counts.cpp replica/log_thread.cpp
-          replica/log_writer.cpp replica/node_metrics.cpp replica/etcd_metrics.cpp
+          replica/log_writer.cpp replica/node_metrics.cpp replica/etcd_metrics.cpp replica/first_catch_up.cpp
           replica/raft_loop.cpp replica/raft_thread.cpp replica/recovery.cpp replica/replica.cpp replica/snapshot_streams.cpp
           replica/snapshot_export.cpp replica/state_hasher.cpp replica/state_migration.cpp replica/storage_limits.cpp
           replica/store_opener.cpp replica/stored_log.cpp replica/watch_service.cpp thread_pool.cpp

@@ -79,7 +79,8 @@ void Health::check(ControlPtr control) const {
   if (!ctx_.is_host_only())
     report("leader", has_leader ? "" : "no leader is known",
            leader != nullptr ? leader->name : "known");
-  const bool is_behind = has_leader && !ctx_.is_host_only() && !reads_.has_caught_up();
+  const bool is_behind = has_leader && !ctx_.is_host_only() &&
+                         (!reads_.has_caught_up() || ctx_.options().awaits_first_catch_up());
   report("catchup", is_behind ? "this node has started, and is catching up with the leader" : "");
   report("serving", ctx_.draining() ? "shutting down" : "");
 

@@ -37,6 +37,7 @@ void AuthStartup::after_round(const Node& node) {
   if (marked_ && !gate_->catching_up()) remove_mark_when_safe(node);
   if (!gate_->catching_up() && !gate_->awaits_administrator()) return;
   const uint64_t now_ms = gate_->parts().clock->now_ms();
+  if (gate_->catching_up()) gate_->first_catch_up().observe(node, now_ms);
   if (now_ms < next_attempt_ms_.load() || !node.raft().leader() || node.failed()) return;
   next_attempt_ms_.store(UINT64_MAX);
   gate_->barrier(now_ms + gate_->parts().request_timeout_ms, [this](Status status) {

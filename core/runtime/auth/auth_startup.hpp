@@ -1,7 +1,7 @@
 // The work of a node that does not have the cluster's access rules yet.
 //
-// * A node that started empty has the file CATCHING_UP until it has been up to date once.  Before
-//   that, its state may be from a time when auth was off, so it serves no stale reads.
+// * A node that started empty has the file CATCHING_UP until it has been up to date once.
+//   See FirstCatchUp.
 // * With auth.required, a node creates the first administrator if the rules are not on.
 // * In a new keyspace of a secured cluster, it does so with the inherited mode and password.
 //

@@ -1,6 +1,7 @@
 // The checks.  gate_waiting.cpp has the requests that wait for a read barrier or a hash.
 #include "runtime/auth/gate.hpp"
 
+#include <algorithm>
 #include <array>
 
 #include <fmt/format.h>
@@ -11,8 +12,6 @@
 namespace kvstore::node::runtime {
 namespace {
 
-// A store has no keys up to this revision.
-constexpr uint64_t kEmptyRevision = 1;
 constexpr size_t kCachedGates = 64;
 
 uint64_t next_gate_serial() {
@@ -38,12 +37,6 @@ Status no_administrator(const AuthOptions& options) {
             "this node does not have the keyspace's access rules yet: try again"};
   return {Code::kUnreachable,
           "auth.required is set, and this node does not have the access rules yet: try again"};
-}
-
-Status not_caught_up() {
-  return {Code::kUnreachable,
-          "this node is new and has not caught up with the cluster: use another node",
-          Reason::kTooStale};
 }
 
 }  // namespace
@@ -80,7 +73,7 @@ Gate::Gate(Parts parts, AuthOptions options)
            parts_.cluster_id, options_.session_ms, &parts_.shared->attempts, parts_.group,
            options_.empty_passwords},
           options_.hash_cost),
-      catching_up_(parts_.catching_up) {
+      first_catch_up_(parts_.catching_up, parts_.clock->now_ms()) {
   worker_.start("kvs-auth", parts_.pool, [](std::vector<std::function<void()>>* tasks) {
     for (auto& task : *tasks) std::exchange(task, nullptr)();
   });
@@ -98,8 +91,21 @@ kv::auth::RulesPtr& Gate::thread_rules() const {
 }
 
 Verdict Gate::judge(const kvs_call& call, const Access& access, bool after_barrier) {
+  // Rules that are read earlier could be from before the catch-up.
+  const bool is_new = catching_up();
   const kv::auth::Rules& rules = *thread_rules();
   Verdict verdict;
+  if (is_new && needs_catch_up(rules, access)) {
+    const bool wants_leader = (call.flags & KVS_CALL_NO_FORWARD) != 0 && !access.local_state;
+    const Code code = wants_leader ? Code::kNotLeader : Code::kUnreachable;
+    verdict.status = awaits_administrator(rules)
+                         ? no_administrator(options_)
+                         : Status(code, first_catch_up_.refusal(/*with_cause=*/!enforces(rules)),
+                                  access.local_state ? Reason::kTooStale : Reason::kNone);
+    verdict.awaits_catch_up = true;
+    verdict.pending = first_catch_up_.is_imminent(parts_.clock->now_ms());
+    return verdict;
+  }
   if (awaits_administrator(rules)) {
     if (access.diagnostic && call.credential.len == 0 &&
         plugin::to_bytes(call.principal) == "user:root") {
@@ -155,8 +161,13 @@ void Gate::judge_user(const kv::auth::Rules& rules, const kvs_call& call, const 
   if (who.status.ok()) verdict->pending = who.user != nullptr || !options_.required;
 }
 
+// Requests about the node itself tell the operator what is wrong.  They may need a login.
+bool Gate::needs_catch_up(const kv::auth::Rules& rules, const Access& access) {
+  if (access.login) return rules.mode() != kv::auth::Mode::kOn;
+  return !access.diagnostic && access.action != "event.list" && access.action != "stats.get";
+}
+
 Status Gate::check_fresh(const kv::auth::Rules& rules) const {
-  if (catching_up() && parts_.machine->revision() > kEmptyRevision) return not_caught_up();
   if (rules.mode() != kv::auth::Mode::kOn || options_.stale_ms_max == 0) return Status();
   if (is_fresh(options_.stale_ms_max)) return Status();
   return {Code::kUnreachable,
@@ -186,9 +197,7 @@ Status Gate::recheck(const kv::auth::Rules& rules, Verdict* verdict, const Acces
   return Status();
 }
 
-Status Gate::recheck(kv::View* view, uint64_t revision, Verdict* verdict,
-                     const Access& access) const {
-  if (catching_up() && revision > kEmptyRevision) return not_caught_up();
+Status Gate::recheck(kv::View* view, Verdict* verdict, const Access& access) const {
   kv::auth::RulesPtr& rules = thread_rules();
   if (Status s = parts_.machine->refresh_rules(view, &rules); !s.ok()) return s;
   return recheck(*rules, verdict, access);
@@ -199,18 +208,18 @@ bool Gate::awaits_administrator(const kv::auth::Rules& rules) const {
   return options_.inherited_mode != kv::auth::Mode::kOff && rules.revision() == 0;
 }
 
-void Gate::caught_up() {
-  if (catching_up()) catching_up_.store(false);
+void Gate::caught_up(uint64_t fresh_ms) {
+  if (catching_up()) first_catch_up_.complete(fresh_ms, parts_.machine->revision());
 }
 
 bool Gate::is_fresh(uint64_t age_ms_max) const {
-  const uint64_t fresh_ms = fresh_ms_.load();
+  const uint64_t fresh_ms = std::max(fresh_ms_.load(), first_catch_up_.fresh_ms());
   return fresh_ms != 0 && parts_.clock->now_ms() <= fresh_ms + age_ms_max;
 }
 
 void Gate::set_fresh_ms(uint64_t fresh_ms) {
   fresh_ms_.store(fresh_ms, std::memory_order_release);
-  if (fresh_ms != 0) caught_up();
+  if (fresh_ms != 0) caught_up(fresh_ms);
 }
 
 uint64_t Gate::deadline_ms(const kvs_call& call) const {

@@ -19,6 +19,7 @@
 #include "runtime/auth/gate_resources.hpp"
 #include "runtime/auth/options.hpp"
 #include "runtime/auth/verdict.hpp"
+#include "runtime/replica/first_catch_up.hpp"
 #include "runtime/replica/raft_thread.hpp"
 #include "runtime/worker.hpp"
 
@@ -91,8 +92,8 @@ class Gate {
   Status recheck(Verdict* verdict, const Access& access) const {
     return recheck(*thread_rules(), verdict, access);
   }
-  // Uses rules that are at least as new as `view`, which is at `revision`.
-  Status recheck(kv::View* view, uint64_t revision, Verdict* verdict, const Access& access) const;
+  // Uses rules that are at least as new as `view`.
+  Status recheck(kv::View* view, Verdict* verdict, const Access& access) const;
 
   // ---- State of the node
 
@@ -102,9 +103,8 @@ class Gate {
   // inherited its first rules yet.
   bool awaits_administrator() const { return awaits_administrator(*thread_rules()); }
   bool awaits_administrator(const kv::auth::Rules& rules) const;
-  bool catching_up() const { return catching_up_.load(); }
-  // The node has applied everything that was acknowledged before some moment since its start.
-  void caught_up();
+  FirstCatchUp& first_catch_up() { return first_catch_up_; }
+  bool catching_up() const { return first_catch_up_.is_pending(); }
   // See LocalReads::fresh_ms.
   void set_fresh_ms(uint64_t fresh_ms);
   // Returns true if the state has all writes that are older than this.
@@ -154,9 +154,13 @@ class Gate {
   std::string waiting_source(const kvs_call& call, const Verdict& verdict) const;
   void judge_user(const kv::auth::Rules& rules, const kvs_call& call, const Access& access,
                   Verdict* verdict);
+  static bool needs_catch_up(const kv::auth::Rules& rules, const Access& access);
+  void caught_up(uint64_t fresh_ms);
   Status check_fresh(const kv::auth::Rules& rules) const;
   static Queue queue_of(const kvs_call& call, const Verdict& verdict);
   void overflow(Queue queue, Verdict* verdict) const;
+  void wait(const WaitingPtr& waiting);
+  void await_catch_up(const WaitingPtr& waiting);
   void after_barrier(const WaitingPtr& waiting);
   void verify_password(const WaitingPtr& waiting);
   void finish(const WaitingPtr& waiting);
@@ -166,7 +170,7 @@ class Gate {
   const uint64_t serial_;  // distinguishes the thread-local rules of several nodes in one process
   const AuthMetrics metrics_;
   Authenticator authenticator_;
-  std::atomic<bool> catching_up_;
+  FirstCatchUp first_catch_up_;
   alignas(64) std::atomic<uint64_t> fresh_ms_{0};  // changes often, unlike the members above
   Worker<std::function<void()>> worker_;
 };

@@ -10,6 +10,7 @@ namespace kvstore::node::runtime {
 namespace {
 
 constexpr uint64_t kLoginRetryMs = 1'000;
+constexpr uint64_t kCatchUpCheckMs = 100;
 
 std::string user_source(uint64_t share) {
   return 'u' + std::to_string(share);
@@ -26,7 +27,7 @@ struct Gate::Waiting {
   std::shared_ptr<void> owner;  // the login thread may have it after the gate has stopped
   CallCopy call;
   Access access;
-  uint64_t deadline_ms;
+  uint64_t arrival_ms, deadline_ms;
   Queue queue;
   std::string source;
   uint64_t units;
@@ -68,18 +69,39 @@ bool Gate::defer(const kvs_call& call, const Access& access, uint64_t bytes, Ver
     return false;
   }
   const auto waiting = std::make_shared<Waiting>(
-      Waiting{parts_.owner.lock(), CallCopy(call), access, deadline_ms(call), queue,
-              std::move(source), units, *verdict, std::move(done)});
-  if (!verdict->pending) {
-    post([this, waiting] { finish(waiting); });
-    return true;
-  }
-  // Half of the time remains for the request, which may succeed without a quorum.
-  barrier((parts_.clock->now_ms() + waiting->deadline_ms) / 2, [this, waiting](Status status) {
-    waiting->barrier = status.code();
-    after_barrier(waiting);
-  });
+      Waiting{parts_.owner.lock(), CallCopy(call), access, parts_.clock->now_ms(),
+              deadline_ms(call), queue, std::move(source), units, *verdict, std::move(done)});
+  wait(waiting);
   return true;
+}
+
+void Gate::wait(const WaitingPtr& w) {
+  if (!w->verdict.pending) return post([this, w] { finish(w); });
+  if (w->verdict.awaits_catch_up) return await_catch_up(w);
+  // Half of the time remains for the request, which may succeed without a quorum.
+  barrier((parts_.clock->now_ms() + w->deadline_ms) / 2, [this, w](Status status) {
+    w->barrier = status.code();
+    after_barrier(w);
+  });
+}
+
+// Waits in short steps, because the node may learn at any time that waiting is useless.
+void Gate::await_catch_up(const WaitingPtr& w) {
+  // Another node may serve a stale read in the other half of the time, even without a quorum.
+  const uint64_t end_ms =
+      w->access.local_state ? (w->arrival_ms + w->deadline_ms) / 2 : w->deadline_ms;
+  const uint64_t step_end_ms = std::min(end_ms, parts_.clock->now_ms() + kCatchUpCheckMs);
+  barrier(step_end_ms, [=, this](const Status& status) {
+    const uint64_t now_ms = parts_.clock->now_ms();
+    Verdict& verdict = w->verdict = judge(w->call.get(), w->access, status.ok());
+    if (!verdict.awaits_catch_up) return wait(w);
+    if (now_ms < step_end_ms) {  // the node refuses all reads, for example because it is stopping
+      verdict.status = {status.code(), enforces() ? verdict.status.message() : status.message()};
+      return finish(w);
+    }
+    if (first_catch_up_.may_be_founder() && !w->access.local_state) verdict.pending = true;
+    now_ms < end_ms ? wait(w) : finish(w);
+  });
 }
 
 void Gate::after_barrier(const WaitingPtr& w) {
@@ -166,10 +188,11 @@ void Gate::barrier(uint64_t deadline_ms, std::function<void(Status)> done) {
   auto read = std::make_unique<Read>();
   read->deadline_ms = deadline_ms;
   read->is_for_rules = true;
-  read->done = Completion<ReadOutcome>([this, done = std::move(done)](ReadOutcome&& outcome) {
-    if (outcome.code == Code::kOk) caught_up();
-    post([done, status = Status(outcome.code, std::move(outcome.message))] { done(status); });
-  });
+  read->done = Completion<ReadOutcome>(
+      [this, begin_ms = parts_.clock->now_ms(), done = std::move(done)](ReadOutcome&& outcome) {
+        if (outcome.code == Code::kOk) caught_up(begin_ms);
+        post([done, status = Status(outcome.code, std::move(outcome.message))] { done(status); });
+      });
   parts_.raft_thread->read(std::move(read));
 }
 

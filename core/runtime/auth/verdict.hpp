@@ -44,8 +44,9 @@ struct Verdict {
   // A refusal that is only audited: in Mode::kObserve, of a probe, or without a quorum.
   Status would_refuse;
 
-  bool pending = false;   // a read barrier or a hash may change this verdict
-  bool deferred = false;  // the engine function has already returned
+  bool pending = false;          // a read barrier or a hash may change this verdict
+  bool awaits_catch_up = false;  // the refusal is that of FirstCatchUp
+  bool deferred = false;         // the engine function has already returned
   std::shared_ptr<const UnverifiedPassword> unverified;
 };
 

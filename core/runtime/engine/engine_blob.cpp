@@ -64,9 +64,7 @@ Status begin(kvs_blob* b) {
   if (!view) return view.status();
   Result<kv::Revisions> revisions = kv::read_revisions(**view);
   if (!revisions) return revisions.status();
-  if (Status s = gate.recheck(view->get(), revisions->current, &b->verdict, kSnapshotAccess);
-      !s.ok())
-    return s;
+  if (Status s = gate.recheck(view->get(), &b->verdict, kSnapshotAccess); !s.ok()) return s;
   b->view = std::move(*view);
   Result<std::string> header =
       begin_snapshot_file(b->view.get(), node->identity, parts.clock->wall_ms(), &b->frames);

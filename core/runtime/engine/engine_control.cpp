@@ -54,11 +54,12 @@ void adjust_health(const Gate& gate, bool is_anonymous, ControlOutcome* outcome)
   outcome->json = text_of(health);
 }
 
-// Tells a plugin whether its own limits need shares.
-void add_auth_enforced(const Gate& gate, ControlOutcome* outcome) {
+// Tells a plugin whether its own limits need shares, and whether the engine refuses its clients.
+void add_gate_status(const Gate& gate, ControlOutcome* outcome) {
   auto status = sdk::parse_json<nlohmann::ordered_json>(outcome->json);
   if (!status.is_object()) return;
   status["auth_enforced"] = gate.enforces();
+  if (gate.catching_up()) status["catching_up"] = true;
   outcome->json = text_of(status);
 }
 
@@ -114,7 +115,7 @@ struct ControlRequest {
   void complete(bool is_anonymous, ControlOutcome outcome) const {
     Engine& engine = frontend->engine();
     if (verb == "health") adjust_health(engine.gate(), is_anonymous, &outcome);
-    if (verb == "cluster.status" && from_plugin) add_auth_enforced(engine.gate(), &outcome);
+    if (verb == "cluster.status" && from_plugin) add_gate_status(engine.gate(), &outcome);
     std::shared_ptr<const NodeView> view = engine.view();
     kvs_result r =
         make_result(outcome.code, outcome.message, {view ? view->term : raft::Term{}, {}},

@@ -34,7 +34,6 @@ struct kvs_reader {
   std::list<kvs_reader*>::iterator holder;  // valid while there is a view
   uint64_t at = 0;                          // the revision argument for kv's read functions
   uint64_t revision = 0;                    // the revision being read
-  uint64_t view_revision = 0;               // the newest revision in the view
   uint64_t end_ms = 0;                      // when the reader expires; 0: not used yet
 };
 
@@ -108,7 +107,6 @@ Status open_view(kvs_reader* r) {
     r->end_ms = now_ms + r->engine->limits().reader_age_ms_max;
   }
   r->at = *at;
-  r->view_revision = revisions->current;
   Engine::ViewHolders& holders = r->engine->view_holders();
   std::lock_guard lock(holders.mutex);
   r->view = std::move(*view);
@@ -131,8 +129,7 @@ void finish_audit(const kvs_reader* r, const AuditRecord& audit) {
 Status begin_read(kvs_reader* r, const Access& access) {
   if (r->audit.is_full()) finish_audit(r, std::exchange(r->audit, r->audit.fork()));
   Status status = open_view(r);
-  if (status.ok())
-    status = r->engine->gate().recheck(r->view.get(), r->view_revision, &r->verdict, access);
+  if (status.ok()) status = r->engine->gate().recheck(r->view.get(), &r->verdict, access);
   const AuditRecord& audit = audit_for(r, status);
   if (access.key != nullptr) audit.add_key(*access.key);
   if (access.range != nullptr) audit.add(*access.range);
@@ -251,9 +248,7 @@ struct ReadRequest {
     read->may_forward = (flags & KVS_CALL_NO_FORWARD) == 0;
     read->done = Completion<ReadOutcome>([owner = engine.parts().owner.lock(), r = *this,
                                           v = verdict](ReadOutcome&& outcome) mutable {
-      Engine& e = r.frontend->engine();
-      e.reads().release(0);
-      if (outcome.code == Code::kOk && !r.access().local_state) e.gate().caught_up();
+      r.frontend->engine().reads().release(0);
       complete_read(r.frontend, outcome, r.options.revision, &v, r.audit, r.done, r.user);
     });
     engine.parts().raft_thread->read(std::move(read), may_defer(flags, verdict));

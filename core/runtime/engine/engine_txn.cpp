@@ -70,12 +70,7 @@ void deliver(Engine::Frontend* frontend, const ProposalOutcome& outcome, const A
   if (outcome.code == Code::kTimeout || outcome.code == Code::kUnreachable ||
       outcome.code == Code::kIndeterminate)
     ++frontend->engine().failed_proposals();
-  Gate& gate = frontend->engine().gate();
-  gate.metrics().refused(outcome.code, reason);
-  // A node that has applied a new write is up to date, and must serve reads of it at once.
-  if (gate.catching_up() && outcome.committed == Committed::kYes && outcome.at.index.value != 0 &&
-      gate.parts().machine->applied_index() >= outcome.at.index.value)
-    gate.caught_up();
+  frontend->engine().gate().metrics().refused(outcome.code, reason);
   audit.finish(r);
   done(user, &r);
 }
@@ -364,7 +359,8 @@ kvs_status engine_upload_open(void* ctx, const kvs_call* call, uint64_t total_by
   // Only an admitted caller may take a slot. The first chunk reports a refusal.
   const Verdict now = engine.gate().judge(*c, kUploadAccess);
   if (now.limited_user != 0) upload->client = "user " + std::to_string(now.limited_user);
-  if (now.status.ok() && !now.pending) {
+  const bool is_early = now.awaits_catch_up && now.pending && !engine.gate().enforces();
+  if ((now.status.ok() && !now.pending) || is_early) {
     if (Status s = take_slot(upload.get()); !s.ok()) return plugin::fill_error(err, s);
   }
   *out = upload.release();

@@ -109,7 +109,6 @@ void MirrorVerbs::read(const JobPtr& job, Query query) {
   barrier->may_forward = job->control->may_forward;
   barrier->done = Completion<ReadOutcome>([this, job, query = std::move(query)](ReadOutcome&& out) {
     if (out.code != Code::kOk) return job->control->fail({out.code, out.message, out.reason});
-    gate_->caught_up();
     post(job, [this, job, query] {
       Status status = serve(job, query);
       if (is_fatal_state_error(status.code())) fatal_(status);
@@ -125,10 +124,9 @@ Status MirrorVerbs::serve(const JobPtr& job, const Query& query) {
     return {Code::kTimeout, "too many requests of mirrors are waiting"};
   Result<std::string> json = [&]() -> Result<std::string> {
     const Result<std::unique_ptr<kv::View>> view = state_->open_view();
-    const Result<uint64_t> revision = view ? kv::read_revision(**view) : view.status();
-    if (!revision) return revision.status();
+    if (!view) return view.status();
     const Access access{.need = kv::auth::need_of(control.verb), .action = control.verb};
-    if (Status s = gate_->recheck(view->get(), *revision, &job->verdict, access); !s.ok()) return s;
+    if (Status s = gate_->recheck(view->get(), &job->verdict, access); !s.ok()) return s;
     return query(**view);
   }();
   if (json) control.finish(Code::kOk, {}, std::move(*json));

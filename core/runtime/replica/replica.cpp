@@ -46,6 +46,7 @@ Status Replica::start(const Role& role) {
   start.options = options_.node;
   start.options.node_info_json = node_info_json(options_);
   start.options.has_client_certificates = options_.auth.client_certificates;
+  start.options.awaits_first_catch_up = [this] { return engine_->gate().catching_up(); };
   start.options.raft.id = role.identity.id;
   if (start.options.raft.seed == 1) start.options.raft.seed = make_node_id().value;
   start.identity = role.identity;

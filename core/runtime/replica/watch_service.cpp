@@ -21,6 +21,7 @@ struct kvs_watch final : kvstore::kv::WatchListener {
   kvstore::kv::WatchOptions options;
   kvstore::sdk::FairShare::Claim claim;
   uint64_t id = 0;
+  bool is_from_now = false;
   bool closed = false;                // guarded by the service's mutex
   std::optional<uint64_t> requested;  // likewise; the revision of a queued kProgress
 
@@ -80,7 +81,6 @@ constexpr milliseconds kCancelTimeout{5'000};
 constexpr milliseconds kLiveScanTimeout{500};
 // Interval between checks whether the node has published a revision, or has caught up.
 constexpr std::chrono::microseconds kPublishPause{100};
-constexpr milliseconds kCatchUpPause{20};
 
 uint64_t now_ms() {
   return static_cast<uint64_t>(
@@ -144,7 +144,8 @@ Result<uint64_t> WatchService::open(kv::WatchOptions options, bool allow_compact
                                     uint64_t limited_user, kvs_watch_fn fn, void* user,
                                     kvs_watch** out) {
   const uint64_t oldest = machine_->oldest_watchable();
-  if (options.from_revision == 0) {
+  const bool is_from_now = options.from_revision == 0;
+  if (is_from_now) {
     options.from_revision = machine_->revision() + 1;
   } else if (options.from_revision < oldest && !allow_compacted) {
     return kv::changes_compacted(options.from_revision, oldest);
@@ -162,6 +163,7 @@ Result<uint64_t> WatchService::open(kv::WatchOptions options, bool allow_compact
   watch->fn = fn;
   watch->user = user;
   watch->options = std::move(options);
+  watch->is_from_now = is_from_now;
   uint64_t id = 0;
   {
     std::lock_guard lock(mutex_);
@@ -266,7 +268,7 @@ bool WatchService::wait(bool more, std::vector<Command>* commands) {
     if (hub_.size() == 0) {
       wake_.wait(lock, has_work);
     } else {
-      wake_.wait_for(lock, held_ ? kCatchUpPause : milliseconds(kProgressMs), has_work);
+      wake_.wait_for(lock, milliseconds(kProgressMs), has_work);
     }
     sleeping_.store(false);
   }
@@ -315,6 +317,9 @@ void WatchService::start_watch(kvs_watch* watch, Verdict verdict) {
   if (watch->ended) return;
   const Status allowed = watch->verdict.status.ok() ? check_access(watch) : watch->verdict.status;
   if (!allowed.ok()) return end(watch, allowed.code(), watch->options.from_revision - 1);
+  // The history that a new node has replayed since the watch was opened is not new.
+  uint64_t& from = watch->options.from_revision;
+  if (watch->is_from_now) from = std::max(from, gate_->first_catch_up().revision() + 1);
   watch->watcher = hub_.open(watch->options, watch);
   report_progress(watch);
 }
@@ -372,9 +377,7 @@ void WatchService::end_refused_watches() {
 bool WatchService::step() {
   seen_ = revision_.load();
   end_refused_watches();
-  // The history of a node that is catching up may be from a time when auth was off.
-  held_ = gate_->catching_up();
-  if (failed_ || held_) return false;
+  if (failed_) return false;
   Result<bool> more = hub_.step(seen_);
   if (more) return *more;
   const Status why = more.status();

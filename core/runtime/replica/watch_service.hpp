@@ -125,7 +125,6 @@ class WatchService {
   uint64_t rules_seen_ = 0;  // all watches were checked against this revision of the rules
   uint64_t seen_ = 0;
   bool failed_ = false;
-  bool held_ = false;  // no changes are read until the node has caught up
   uint64_t progress_due_ms_ = 0;
   std::vector<kvs_item> items_;
   std::vector<kvs_origin> origins_;

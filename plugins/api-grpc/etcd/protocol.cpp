@@ -38,6 +38,16 @@ Status use_another_endpoint() {
   return {Code::kUnavailable, "there is no address available"};
 }
 
+// etcd does not even accept connections until then.  The engine decides how long a call may wait.
+Task<> await_first_catch_up(Call& call) {
+  try {
+    co_await api::read_revision(call, engine_call(call), read_options(KVS_READ_STALE));
+  } catch (const EngineError& error) {
+    if (!error.is_access_error()) throw use_another_endpoint();
+  }
+  co_await refresh_node(call);
+}
+
 }  // namespace
 
 Status etcd_error(Code code, std::string_view text) {
@@ -87,6 +97,7 @@ Status translate(const EngineError& error) {
 Task<> admit(Call& call) {
   if (call.context().engine.is_removed()) throw use_another_endpoint();  // etcd would exit
   co_await refresh_node(call);
+  if (call.node().is_catching_up) co_await await_first_catch_up(call);
   if (call.metadata().requires_leader && !call.node().has_leader) {
     if (const auto error =
             call.context().misdirection(call.context().keyspaces.own(), call.keyspace().group))

@@ -41,6 +41,8 @@ Task<> read_linearizably(Call& call) {
   }
 }
 
+constexpr const char* kNotCaughtUp = "MEMBER NOT READY: it has never been up to date";
+
 // Why each check fails, in etcd's words.  Empty: it passes, or it was not run.
 struct Problems {
   std::string data_corruption, serializable_read, linearizable_read, non_learner, space;
@@ -75,6 +77,10 @@ Task<> run_checks(Call& call, bool needs_quorum, Problems* out) {
   if (fails("storage")) out->serializable_read = "ALARM CORRUPT";
   if (fails("storage") || fails("corruption")) out->data_corruption = "ALARM CORRUPT";
   if (fails("space")) out->space = "ALARM NOSPACE";
+  if (!fails("storage")) {
+    co_await refresh_node(call);
+    if (call.node().is_catching_up) out->serializable_read = kNotCaughtUp;
+  }
   if (call.context().options.etcd_refusals && !fails("storage")) {
     etcd::ClusterView cluster = co_await etcd::view_cluster_openly(call);
     if (cluster.members[cluster.self].is_learner) out->non_learner = "not supported for learner";
@@ -124,7 +130,8 @@ Task<> probe_health(Call& call, std::string_view query, Reply* reply) {
   reply->body += R"(,"reason":)" + quote_json(problem) + "}";
 }
 
-Task<> probe_checks(std::span<const Check> all, Call& call, std::string_view query, Reply* reply) {
+Task<> probe_checks(std::span<const Check> all, bool is_liveness, Call& call,
+                    std::string_view query, Reply* reply) {
   std::vector<Check> checks(all.begin(), all.end());
   std::erase_if(checks, [&](const Check& check) {
     return has_parameter(query, std::string("exclude=").append(check.name));
@@ -133,6 +140,10 @@ Task<> probe_checks(std::span<const Check> all, Call& call, std::string_view que
       std::ranges::count(checks, &Problems::linearizable_read, &Check::problem) != 0;
   Problems found;
   co_await find_problems(call, needs_quorum, &found);
+  // A restart would not help.  Probes that were written for etcd allow for its late start.
+  if (is_liveness && found.serializable_read == kNotCaughtUp &&
+      !call.context().options.etcd_refusals)
+    found.serializable_read.clear();
   std::string lines, first_problem;
   for (const Check& check : checks) {
     const std::string& problem = found.*check.problem;
@@ -171,7 +182,8 @@ Probe find_probe(std::string_view path) {
   if (path == "/health") return probe_health;
   if (path == "/metrics") return probe_metrics;
   const std::span<const Check> checks = checks_of(path);
-  return checks.empty() ? Probe() : std::bind_front(probe_checks, checks);
+  return checks.empty() ? Probe()
+                        : std::bind_front(probe_checks, checks, path.starts_with("/livez"));
 }
 
 }  // namespace kvstore::grpc::gateway

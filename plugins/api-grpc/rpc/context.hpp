@@ -32,6 +32,7 @@ struct NodeInfo {
   std::string cluster_uuid;
   uint64_t revision = 0;
   bool has_leader = false;
+  bool is_catching_up = false;  // for the first time, so that the engine refuses clients
   uint64_t refreshed_ns = 0;
   bool is_refreshing = false;
   std::vector<std::coroutine_handle<>> waiters;  // for the refresh in progress

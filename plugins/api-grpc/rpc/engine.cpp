@@ -194,7 +194,8 @@ Task<nlohmann::json> control(Call& call, const char* verb, const nlohmann::json&
 Task<> refresh_node(Call& call) {
   NodeInfo& node = call.node();
   const bool is_fresh = call.now_ns() < node.refreshed_ns + kNodeInfoAgeNs;
-  if (node.has_leader && is_fresh && node.group == call.keyspace().group) co_return;
+  if (node.has_leader && !node.is_catching_up && is_fresh && node.group == call.keyspace().group)
+    co_return;
   if (node.is_refreshing) {
     const NodeRefresh::Join join{{}, &node};
     co_await join;
@@ -214,6 +215,7 @@ Task<> refresh_node(Call& call) {
     node.cluster_uuid = status["cluster_id"].get<std::string>();
     node.revision = status["revision"].get<uint64_t>();
     node.has_leader = !status["leader"].is_null();
+    node.is_catching_up = status.contains("catching_up");
   } catch (const EngineError& error) {
     // Too many verbs are in progress, for example lease renewals.  That must not fail other calls.
     if (error.status != KVS_E_BUSY) throw;

@@ -57,7 +57,8 @@ Task<nlohmann::json> control(Call& call, std::optional<kvs_call> options, const 
                              const nlohmann::json& request);
 Task<nlohmann::json> control(Call& call, const char* verb, const nlohmann::json& request);
 
-// Updates call.node() if it is older than 250 ms or shows no leader.  Asks only this node.
+// Updates call.node() if it is older than 250 ms, or if the node could not serve then.  Asks only
+// this node.
 Task<> refresh_node(Call& call);
 
 }  // namespace kvstore::grpc

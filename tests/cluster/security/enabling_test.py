@@ -131,15 +131,13 @@ def test_a_new_node_hides_the_history_that_it_replays():
         set_state(leader, "on")
         node, statuses = cluster.add_node(admit=False), set()
         assert (node.data_dir / "CATCHING_UP").exists()
-        lines = watch(node, None, "prefix=app/&from_revision=1")
-        next(lines)
-        with Load([lambda: statuses.add(send(node, None, "GET", STALE)[0])] * 2) as load:
+        with Load([lambda path=path: statuses.add(send(node, None, "GET", path)[0])
+                   for path in (STALE, STALE, "/watch?prefix=app/&from_revision=1&wait=1s")]) as load:
             ok(leader, "POST", "/cluster/nodes",
                {"node_id": node.name, "address": node.raft_address})
             wait_for("the rules", lambda: outcome(node, None, "GET", STALE) == "unauthenticated")
             load.wait()
-        assert statuses <= {401, 404, 503}, statuses
-        assert {line["type"] for line in lines} <= {"progress", "error"}
+        assert statuses <= {401, 503}, statuses
         finish_catching_up(node)
 
 
@@ -164,10 +162,10 @@ def test_a_restart_does_not_end_catching_up():
 
 def test_a_certificate_without_a_user_costs_nothing_while_auth_is_off():
     pki = Pki()
-    with Cluster(pki=pki, tls=pki.user("nobody")) as cluster:
+    with Cluster(2, pki=pki, tls=pki.user("nobody")) as cluster:
         equal(cluster[0].http("PUT", "/api/v1/kv/a", b"1")[0], 200)
-        alone = cluster.add_node(admit=False)  # a barrier would outlast the client's timeout
-        equal(alone.http("GET", f"/api/v1/kv/a?consistency=stale&timeout={4 * TIMEOUT}s")[0], 404)
+        cluster[1].kill()  # a barrier would outlast the client's timeout
+        equal(cluster[0].http("GET", f"/api/v1/kv/b?consistency=stale&timeout={4 * TIMEOUT}s")[0], 404)
 
 
 def test_stale_reads_need_recent_rules():

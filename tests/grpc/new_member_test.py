@@ -1,0 +1,120 @@
+"""Goal: a node that has never been up to date serves nothing, and sends its clients elsewhere.
+
+Method: real servers.  Requests have timeouts beyond that of the test, so one that waits fails it.
+"""
+import contextlib
+import json
+import shutil
+import threading
+
+import grpc
+
+from harness import Cluster, Stream, equal, fails, prefix, wait_for
+from harness.relay import Relay
+from native_test import SERVICE, failure
+from replacement import get, members, start
+
+ELSEWHERE = "UNAVAILABLE", "there is no address available"
+
+
+def check_etcd_api_refuses(node):
+    for method, fields in [(node.kv.Range, {"key": b"old", "serializable": True}), (node.kv.Range, {"key": b"old"}),
+                           (node.kv.Put, {"key": b"k"}), (node.kv.Txn, {}), (node.lease.LeaseGrant, {"TTL": 9}),
+                           (node.cluster.MemberList, {}), (node.maintenance.Status, {}),
+                           (node.maintenance.HashKV, {}), (node.auth.AuthStatus, {}), (node.lock.Lock, {"name": b"l"}),
+                           (node.auth.Authenticate, {"name": "root", "password": "p"})]:
+        with fails(*ELSEWHERE):
+            method(**fields)
+    with fails(*ELSEWHERE):
+        list(node.maintenance.Snapshot())
+    for method in node.watch.Watch, node.lease.LeaseKeepAlive:
+        with Stream(method) as stream, fails(*ELSEWHERE):
+            stream.receive()
+    equal(get(node.grpc_port, "/v3/kv/range", b'{"key":"b2xk","serializable":true}')[0], 503)
+    for path in "/health?serializable=true", "/readyz/serializable_read", "/readyz?exclude=linearizable_read":
+        equal((path, get(node.grpc_port, path)[0]), (path, 503))
+
+
+def check_all_apis_refuse(node):
+    check_etcd_api_refuses(node)
+    for method, path in [("GET", "kv/old?consistency=stale&"), ("GET", "kv?consistency=stale&"), ("GET", "kv/old?"),
+                         ("PUT", "kv/k?"), ("GET", "watch?prefix=o&wait=1s&"), ("GET", "leases?"),
+                         ("GET", "admin/snapshot?consistency=stale&"), ("GET", "keyspaces/other/kv?")]:
+        status, body = node.http(method, f"/api/v1/{path}timeout=1h")
+        equal((path, status, json.loads(body)["error"]["retryable"]), (path, 503, True))
+    status, error = failure(node.stub(SERVICE).ListLeases, header={"timeout_ms": 3_600_000})
+    equal((status, error.committed), ("UNAVAILABLE", "no"))
+    equal([node.http("GET", path)[0] for path in ("/readyz", "/livez", "/metrics", "/api/v1/cluster/status")],
+          [503, 200, 200, 200])
+    equal(get(node.grpc_port, "/livez")[0], 200)
+
+
+def wipe(node):
+    node.kill()
+    shutil.rmtree(node.data_dir)
+    node.start()
+
+
+def test_a_wiped_node_refuses():
+    with Cluster(3) as cluster:
+        cluster[0].kv.Put(key=b"old", value=b"v")
+        node = cluster.followers()[0]
+        wipe(node)
+        check_all_apis_refuse(node)
+        assert b"wiped" in node.http("GET", "/api/v1/kv/old")[1]
+        for _ in range(6):
+            equal(cluster.etcdctl("get", "old", "--consistency=s"), "old\nv\n")
+            cluster.etcdctl("put", "new", "v")
+
+
+def test_a_wiped_member_without_peers_refuses():
+    with members(2) as nodes:
+        start(*nodes)
+        nodes[1].kill()
+        wipe(nodes[0])
+        check_etcd_api_refuses(nodes[0])
+        equal(get(nodes[0].grpc_port, "/livez")[0], 503)
+
+
+def test_a_joining_node_refuses_until_it_has_caught_up():
+    is_fast = threading.Event()
+
+    def throttle(pieces):
+        for piece in pieces:
+            is_fast.wait(len(piece) / 50_000)
+            yield piece
+
+    with Cluster() as cluster:
+        leader, node = cluster[0], cluster.make_node()
+        for _ in range(40):
+            revision = leader.kv.Put(key=b"old", value=bytes(100_000)).header.revision
+        with Relay(int(node.raft_address.split(":")[1]), lambda link: link.forward(throttle)) as relay:
+            node.flags += ["--advertise-address", relay.address]
+            node.start()
+            check_all_apis_refuse(node)
+            leader.cluster.MemberAdd(peerURLs=["http://" + relay.address], isLearner=True)
+            wait_for("the node to join", lambda: node.status()["cluster_id"] == leader.status()["cluster_id"])
+            check_all_apis_refuse(node)
+            is_fast.set()
+
+            def first_event():
+                with Stream(node.watch.Watch) as stream:
+                    stream.send(create_request=prefix(b"o"))
+                    equal(stream.receive().header.revision, revision)
+                    leader.kv.Put(key=b"other")
+                    return stream.receive().events[0]
+            equal(wait_for("a watch", first_event).kv.key, b"other")
+
+
+def test_the_first_request_waits_for_a_new_cluster():
+    with Cluster(0) as cluster:
+        nodes = [cluster.make_node() for _ in range(2)]
+        for node in nodes:
+            node.flags += ["--initial-members", ",".join(f"{one.name}={one.raft_address}" for one in nodes)]
+        nodes[0].start()
+        with contextlib.closing(nodes[0].connect(nodes[0].http_port)) as connection:
+            connection.request("PUT", "/api/v1/kv/k?timeout=1h", b"v")
+            with contextlib.suppress(grpc.RpcError):
+                nodes[0].maintenance.Status()  # outlasts the wait of a node that is joining
+            nodes[1].start()
+            equal(connection.getresponse().status, 200)
