@@ -251,7 +251,7 @@ def test_moving_from_etcd():
         refused(imported, "has been compacted", "watch", "--rev=20", "0")
 
 
-def test_a_write_that_a_new_leader_replaces_may_be_retried():
+def test_a_write_that_a_new_leader_replaces_is_retried():
     with Cluster(3, settings={"raft.election_timeout_ms": 1500}) as cluster, \
             concurrent.futures.ThreadPoolExecutor(1) as pool:
         old, others = cluster.leader(), cluster.followers()
@@ -266,8 +266,8 @@ def test_a_write_that_a_new_leader_replaces_may_be_retried():
             node.start()
         cluster.leader().kv.Put(key=b"other")
         old.resume()
-        error = write.exception()
-        equal(error.code().name, "UNAVAILABLE")
-        # A slow machine reaches the timeout first.
-        assert error.details() in ("etcdserver: leader changed", "etcdserver: request timed out")
-        equal(cluster.leader().kv.Range(key=b"key").kvs[0].value, b"first")
+        if error := write.exception():  # a slow machine reaches the timeout first
+            assert error.details() in ("etcdserver: no leader", "etcdserver: request timed out")
+        else:
+            found = cluster.leader().kv.Range(key=b"key").kvs[0]
+            equal((found.value, found.version), (b"replaced", 2))

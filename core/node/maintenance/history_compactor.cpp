@@ -81,9 +81,9 @@ void HistoryCompactor::compact(ControlPtr control) {
   if (revision == 0) return;
   if (const Status alarm = check_not_corrupt(ctx_.applied()); !alarm.ok())
     return control->fail(alarm);
-  auto done = [revision](ControlPtr call, const ProposalOutcome& outcome) {
+  auto done = [this, revision](ControlPtr call, const ProposalOutcome& outcome) {
     if (outcome.code != Code::kOk) {
-      call->fail(outcome.status());
+      proposer_.fail_or_redirect(std::move(call), outcome);
     } else {
       const kv::OpResult& removed = outcome.result.ops[0];
       const uint64_t previous = outcome.result.ops[1].count;
@@ -104,9 +104,9 @@ void HistoryCompactor::compact(ControlPtr control) {
 void HistoryCompactor::bump_revision(ControlPtr control) {
   const uint64_t revision = take_revision(control.get());
   if (revision == 0) return;
-  auto done = [](ControlPtr call, const ProposalOutcome& outcome) {
+  auto done = [this](ControlPtr call, const ProposalOutcome& outcome) {
     const uint64_t reached = outcome.result.revision;
-    if (outcome.code != Code::kOk) return call->fail(outcome.status());
+    if (outcome.code != Code::kOk) return proposer_.fail_or_redirect(std::move(call), outcome);
     call->finish(
         Code::kOk, {},
         nlohmann::ordered_json{{"revision", reached}, {"compacted_revision", reached}}.dump());

@@ -52,7 +52,7 @@ void LevelRaiser::raise(ControlPtr control) {
                           if (outcome.code == Code::kOk)
                             return call->finish(Code::kOk, {}, response);
                           proposed_ = 0;
-                          call->fail(outcome.status());
+                          proposer_.fail_or_redirect(std::move(call), outcome);
                         });
 }
 

@@ -20,7 +20,7 @@ ProposalTable::~ProposalTable() {
   fail_all(Code::kCancelled, "the node is stopping");
 }
 
-void ProposalTable::add(raft::LogId id, ProposalPtr proposal) {
+void ProposalTable::add(raft::LogId id, ProposalPtr proposal, SharedBytes command) {
   // Entries at or above this index were truncated from the log and replaced.
   while (!pending_.empty() && pending_.back().id.index >= id.index) {
     Pending lost = std::move(pending_.back());
@@ -32,11 +32,13 @@ void ProposalTable::add(raft::LogId id, ProposalPtr proposal) {
     }
   }
   next_expiry_ms_ = std::min(next_expiry_ms_, proposal->deadline_ms);
-  pending_.push_back({id, std::move(proposal)});
+  pending_.push_back({id, std::move(proposal), std::move(command)});
 }
 
 CommittedPtr ProposalTable::commit(raft::LogId id) {
-  while (!pending_.empty() && pending_.front().id.index <= id.index) {
+  // Terms never decrease along a log, so no entry of an earlier term can follow this one.
+  while (!pending_.empty() &&
+         (pending_.front().id.index <= id.index || pending_.front().id.term < id.term)) {
     Pending p = std::move(pending_.front());
     pending_.pop_front();
     if (p.id == id) {
@@ -45,7 +47,13 @@ CommittedPtr ProposalTable::commit(raft::LogId id) {
       committed_.push_back({id.index, committed});
       return committed;
     }
-    if (p.proposal) p.proposal->fail(Code::kNotLeader, kDisplaced, Committed::kNo);
+    if (!p.proposal) continue;
+    if (p.proposal->may_forward && p.command.size() != 0) {
+      p.proposal->command = p.command.view();
+      displaced_.push_back(std::move(p.proposal));
+    } else {
+      p.proposal->fail(Code::kNotLeader, kDisplaced, Committed::kNo);
+    }
   }
   return nullptr;
 }
@@ -73,6 +81,7 @@ void ProposalTable::expire(uint64_t now_ms) {
     if (!p.proposal) continue;
     if (p.proposal->deadline_ms <= now_ms) {
       ProposalPtr expired = std::move(p.proposal);
+      p.command = {};
       expired->fail(Code::kIndeterminate,
                     "the write was not committed in time; it may still take effect",
                     Committed::kUnknown);

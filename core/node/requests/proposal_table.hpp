@@ -18,13 +18,16 @@ class ProposalTable {
  public:
   ~ProposalTable();
 
-  // `id` is above every id added before that is still in the log.
-  void add(raft::LogId id, ProposalPtr proposal);
+  // `id` is above every id added before that is still in the log. With its `command`, the proposal
+  // can be retried if it is displaced.
+  void add(raft::LogId id, ProposalPtr proposal, SharedBytes command = {});
 
   // Call before a committed entry is applied. Returns its proposal if this node made it. Proposals
-  // displaced by a committed entry of another term fail as not committed. The table keeps the
-  // returned proposal until on_applied(), to enforce its deadline.
+  // displaced by a committed entry of another term fail as not committed, unless they can be
+  // retried. The table keeps the returned proposal until on_applied(), to enforce its deadline.
   CommittedPtr commit(raft::LogId id);
+  // Call after commit(). Returns the displaced proposals that can be retried, with their commands.
+  std::vector<ProposalPtr> take_displaced() { return std::exchange(displaced_, {}); }
   void on_applied(raft::Index applied);
 
   // Call when a snapshot replaces the log up to `upto`. Those proposals fail with an unknown
@@ -40,6 +43,7 @@ class ProposalTable {
   struct Pending {
     raft::LogId id;
     ProposalPtr proposal;  // null once expired
+    SharedBytes command;
   };
   struct BeingApplied {
     raft::Index index;
@@ -47,6 +51,7 @@ class ProposalTable {
   };
   std::deque<Pending> pending_;         // ascending index
   std::deque<BeingApplied> committed_;  // ascending index, all below pending_
+  std::vector<ProposalPtr> displaced_;
   uint64_t next_expiry_ms_ = UINT64_MAX;
 };
 

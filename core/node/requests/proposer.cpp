@@ -59,12 +59,11 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
       const uint32_t level = kv::raised_level(commands[result.token].view());
       if (level > appended_level()) raise_ = {ctx_.raft().term(), level};
       if (kv::is_mirror_command(commands[result.token].view())) mirror_step_ = result.id;
-      table_.add(result.id, std::move(proposal));
+      table_.add(result.id, std::move(proposal), std::move(commands[result.token]));
     } else if (proposal->may_forward &&
                (result.code == Code::kNotLeader || ctx_.raft().transferring())) {
       proposal->command = commands[result.token].view();
-      kv::stamp_unix_time(&proposal->command, 0);  // the next leader may be an older version
-      forwarder_.retry_later(std::move(proposal));
+      pass_on(std::move(proposal));
     } else if (result.code == Code::kBusy && !ctx_.raft().transferring()) {
       proposal->fail(Code::kBusy, "too many writes are waiting to be committed and applied",
                      Committed::kNo);
@@ -72,6 +71,16 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
       proposal->fail(Code::kNotLeader, "this node is not the leader", Committed::kNo);
     }
   }
+}
+
+void Proposer::pass_on(ProposalPtr proposal) {
+  kv::stamp_unix_time(&proposal->command, 0);  // the next leader may be an older version
+  forwarder_.retry_later(std::move(proposal));
+}
+
+void Proposer::fail_or_redirect(ControlPtr control, const ProposalOutcome& outcome) {
+  if (outcome.code == Code::kNotLeader) return forwarder_.redirect(std::move(control));
+  control->fail(outcome.status());
 }
 
 // Older versions stop at the raise, so they never apply a command that follows it in the log. The
@@ -143,6 +152,7 @@ void Proposer::apply(std::vector<raft::Entry> committed) {
       batch.proposals.emplace_back(i, std::move(proposal));
     }
   }
+  for (ProposalPtr& displaced : table_.take_displaced()) pass_on(std::move(displaced));
   batch.entries = std::move(committed);
   ctx_.ports().state->apply(std::move(batch));
 }

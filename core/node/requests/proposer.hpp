@@ -31,6 +31,8 @@ class Proposer {
   // node stops first, the request fails with INDETERMINATE and `done` is not called.
   void propose_for(ControlPtr control, const kv::Command& command,
                    std::function<void(ControlPtr, const ProposalOutcome&)> done);
+  // Ends a verb whose proposal has failed, or passes it to the next leader.
+  void fail_or_redirect(ControlPtr control, const ProposalOutcome& outcome);
   // See LogClock.
   uint64_t log_time_ms() { return log_clock_.read(ctx_.now_ms()); }
   // Returns true while a mirror's step that this leader appended is not applied.
@@ -46,6 +48,7 @@ class Proposer {
   bool idle() const { return table_.size() == 0; }
 
  private:
+  void pass_on(ProposalPtr proposal);
   ProposalPtr make_proposal(const kv::auth::Caller& caller, const kv::Command& command,
                             uint64_t deadline_ms, std::function<void(ProposalOutcome&&)> done);
   bool stamps_unix_time() const;

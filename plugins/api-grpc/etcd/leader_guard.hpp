@@ -28,4 +28,26 @@ class LeaderGuard {
   uint32_t misses_ = 0;
 };
 
+// The same for a handler that waits for the engine.  It is quicker, because the client may be about
+// to lose its lease.
+class RequestGuard {
+ public:
+  explicit RequestGuard(Call& call) : call_(call), due_ns_(call.now_ns() + kIntervalNs) {}
+
+  // Awaits `request`, which must not use Call::wait().  The client gets "no leader" without waiting
+  // for its end.
+  Task<> await(Task<> request);
+
+ private:
+  static constexpr uint64_t kIntervalNs = 250'000'000;
+  static constexpr uint32_t kMissesMax = 6;
+
+  Task<> supervise(Task<> request);
+  Task<> check();
+
+  Call& call_;
+  uint64_t due_ns_;
+  uint32_t misses_ = 0;
+};
+
 }  // namespace kvstore::grpc::etcd

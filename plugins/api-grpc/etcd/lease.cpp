@@ -1,7 +1,6 @@
 #include "etcd/lease.hpp"
 
 #include <algorithm>
-#include <exception>
 #include <optional>
 #include <vector>
 
@@ -95,16 +94,7 @@ Task<> renew_all(Call& call, kvs_call options, std::vector<Renewal>* renewals) {
   for (Renewal& renewal : *renewals) {
     if (!renewal.ttl_seconds) tasks.push_back(renew(call, options, &renewal));
   }
-  std::exception_ptr failure;
-  for (size_t i = 0; i < tasks.size(); ++i) {
-    Task<> task = std::move(tasks[i]);
-    try {
-      co_await task;
-    } catch (...) {
-      failure = std::current_exception();
-    }
-  }
-  if (failure) std::rethrow_exception(failure);
+  co_await api::when_all(&tasks);
 }
 
 Task<> serve_renewals(Call& call, std::vector<Renewal>* renewals) {

@@ -19,6 +19,7 @@ class UncancellableCall final : private Stream {
   explicit UncancellableCall(const Call& parent) {
     Metadata metadata = parent.metadata();
     metadata.deadline_ns = net::kNever;
+    metadata.requires_leader = false;
     call_ = std::make_shared<Call>(&parent.scheduler(), static_cast<Stream*>(this), metadata);
   }
   UncancellableCall(const UncancellableCall&) = delete;
@@ -189,6 +190,10 @@ Task<Ownership> acquire(Call& call, const std::string& name, int64_t lease,
   try {
     co_await contender.wait_for_turn();
     co_return contender.ownership();
+  } catch (const Status& status) {
+    // Without a leader, leave() takes long.
+    if (status.code == Code::kUnavailable) call.fail_early(status);
+    failure = std::current_exception();
   } catch (...) {
     failure = std::current_exception();
   }

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "etcd/kv.hpp"
+#include "etcd/leader_guard.hpp"
 #include "etcd/range.hpp"
 #include "etcd/validate.hpp"
 
@@ -60,8 +61,10 @@ bool is_plain_scan(const pb::RangeRequest& request) {
 Task<> range_stream(Call& call, const pb::RangeRequest& request) {
   validate(request);
   pb::RangeStreamResponse response;
+  RequestGuard guard(call);
   if (!is_plain_scan(request)) {
-    co_await handle_range(call, request, response.mutable_range_response());
+    Task<> whole = guard.await(handle_range(call, request, response.mutable_range_response()));
+    co_await whole;
     co_return call.send(response);
   }
   kvs_read_options options = request.revision() > 0 ? read_options(KVS_READ_LINEARIZABLE)
@@ -77,7 +80,8 @@ Task<> range_stream(Call& call, const pb::RangeRequest& request) {
     revision = reader.revision();
     is_last = stream.read_piece(reader, response.mutable_range_response());
   };
-  co_await read(call, options, std::ref(fill), ReadCost::kScan);
+  Task<> first = guard.await(read(call, options, std::ref(fill), ReadCost::kScan));
+  co_await first;
   uint64_t newest = revision;
   if (options.revision != 0) newest = co_await local_revision(call);
   while (!is_last) {

@@ -1,5 +1,7 @@
 #include "etcd/retry.hpp"
 
+#include "etcd/leader_guard.hpp"
+
 namespace kvstore::grpc::etcd {
 namespace {
 
@@ -14,9 +16,11 @@ bool is_transient(kvs_status status) {
 
 Task<> retry(Call& call, std::function<Task<>()> attempt) {
   const uint64_t deadline_ns = engine_call(call).deadline_ns;
+  RequestGuard guard(call);
   while (true) {
     try {
-      co_await attempt();
+      Task<> guarded = guard.await(attempt());
+      co_await guarded;
       co_return;
     } catch (const EngineError& error) {
       call.check_active();

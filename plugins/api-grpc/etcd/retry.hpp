@@ -8,7 +8,8 @@
 namespace kvstore::grpc::etcd {
 
 // Repeats `attempt` while the leader is missing or busy, for as long as one engine call may take.
-// Then throws the last error.  The attempt must be safe to repeat.  Uses Call::wait().
+// Then throws the last error.  The attempt must be safe to repeat.  Uses Call::wait() and a
+// RequestGuard.
 Task<> retry(Call& call, std::function<Task<>()> attempt);
 
 }  // namespace kvstore::grpc::etcd

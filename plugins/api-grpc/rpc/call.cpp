@@ -55,6 +55,12 @@ Task<> Call::serve() {
   if (!is_cancelled()) stream_->finish(status);
 }
 
+void Call::fail_early(const Status& status) {
+  if (is_cancelled()) return;
+  stream_->finish(status);
+  cancel();
+}
+
 void Call::add_code(EngineError* error) {
   explain(context().keyspaces.own(), keyspace_->group, error);
   if (error->status == KVS_E_UNAUTHENTICATED && error->code.empty())

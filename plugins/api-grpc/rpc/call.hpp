@@ -108,6 +108,9 @@ class Call : public api::Call {
   // Sends the only response.  May encode a large one on the work pool.
   Task<> send_one(const Message& response);
 
+  // Ends the call for the client now.  The handler continues as after a cancellation.
+  void fail_early(const Status& status);
+
   // Gives the error the code that its cause has in VERBS.md, if the engine could not.
   void add_code(EngineError* error);
 
