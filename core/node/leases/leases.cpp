@@ -149,7 +149,10 @@ void Leases::grant(ControlPtr control) {
       reject(std::move(call), outcome.status());
     } else {
       ++ctx_.counters().leases_granted;
-      call->finish(Code::kOk, {}, ordered_json{{"id", id}, {"ttl_ms", ttl_ms}}.dump());
+      call->finish(
+          Code::kOk, {},
+          ordered_json{{"id", id}, {"ttl_ms", ttl_ms}, {"revision", outcome.result.revision}}
+              .dump());
     }
   };
   proposer_.propose_for(std::move(control), kv::LeaseGrant{id, ttl_ms, shared}, std::move(done));
@@ -206,7 +209,11 @@ void Leases::revoke_batch(ControlPtr control, uint64_t id, uint64_t deleted) {
     if ((ok && !more) || (deleted != 0 && outcome.code == Code::kNotFound)) {
       ++ctx_.counters().leases_revoked;
       call->finish(Code::kOk, {},
-                   ordered_json{{"id", id}, {"revoked", true}, {"deleted", count}}.dump());
+                   ordered_json{{"id", id},
+                                {"revoked", true},
+                                {"deleted", count},
+                                {"revision", outcome.result.revision}}
+                       .dump());
     } else if (count != 0) {
       // The next leader continues the revocation. Reporting "no effect" would be wrong. So would
       // forwarding the request, because that leader may find the lease already gone.

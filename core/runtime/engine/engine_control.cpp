@@ -24,6 +24,18 @@ constexpr Bytes kReadingVerbs[] = {
     "mirror.feed",   "mirror.value",   "mirror.digest",   "event.list",    "stats.get",
     "ttl.get"};
 
+// Their responses have the revision at which the leader applied them.
+constexpr Bytes kVerbsWithRevision[] = {"lease.grant", "lease.revoke", "admin.compact",
+                                        "admin.bump-revision"};
+
+// This node's own revision may be before or after the verb.  It must do if the leader is too old.
+uint64_t revision_of(Bytes verb, const ControlOutcome& outcome, uint64_t own) {
+  if (std::ranges::count(kVerbsWithRevision, verb) == 0) return own;
+  const auto response = sdk::parse_json<nlohmann::json>(outcome.json);
+  const auto found = response.find("revision");
+  return found != response.end() && found->is_number_unsigned() ? found->get<uint64_t>() : own;
+}
+
 bool is_diagnostic(Bytes verb) {
   return verb == "health" || verb == "cluster.status";
 }
@@ -120,7 +132,7 @@ struct ControlRequest {
     kvs_result r =
         make_result(outcome.code, outcome.message, {view ? view->term : raft::Term{}, {}},
                     view.get(), frontend->name());
-    r.revision = engine.parts().machine->revision();
+    r.revision = revision_of(verb, outcome, engine.parts().machine->revision());
     r.json = plugin::to_slice(outcome.json);
     if (outcome.code == Code::kIndeterminate) r.committed = KVS_COMMITTED_UNKNOWN;
     if (outcome.code == Code::kOk && std::ranges::count(kReadingVerbs, Bytes(verb)) == 0)

@@ -22,12 +22,13 @@ Task<> compact(Call& call, const pb::CompactionRequest& request, pb::CompactionR
   // A leader that has not been upgraded yet omits "previous".
   if (result.value("previous", int64_t{0}) >= request.revision())
     throw EngineError(KVS_E_COMPACTED, "");
+  co_await set_header_of_verb(call, result, response->mutable_header());
   while (request.physical() && result.at("more") == true) {
     call.check_active();
     nlohmann::json next = co_await control(call, "admin.compact", arguments);
     result = std::move(next);
   }
-  co_await set_header_after_write(call, response->mutable_header());
+  co_await await_applied(call);  // so that this node refuses the compacted revisions too
 }
 
 Task<> range_with(Call& call, kvs_read_options options, const pb::RangeRequest& request,

@@ -54,13 +54,13 @@ Task<json> control_lease(Call& call, kvs_call options, const char* verb, int64_t
   co_return std::move(response);
 }
 
-Task<int64_t> create_lease(Call& call, int64_t id, int64_t ttl_seconds) {
+Task<json> create_lease(Call& call, int64_t id, int64_t ttl_seconds) {
   json request;
   request["id"] = id;
   request["ttl_ms"] = ttl_seconds * 1000;
   if (call.context().options.etcd_rules) request["shared"] = true;
-  const json lease = co_await control(call, "lease.grant", request);
-  co_return lease.at("id").get<int64_t>();
+  json lease = co_await control(call, "lease.grant", request);
+  co_return std::move(lease);
 }
 
 Task<> lease_grant(Call& call, const pb::LeaseGrantRequest& request,
@@ -68,16 +68,16 @@ Task<> lease_grant(Call& call, const pb::LeaseGrantRequest& request,
   if (request.ttl() > kTtlSecondsMax) throw etcd_error(Code::kOutOfRange, "too large lease TTL");
   if (request.id() < 0) throw Status(Code::kInvalidArgument, "a lease ID must not be negative");
   response->set_ttl(std::max(request.ttl(), kTtlSecondsMin));
-  const int64_t id = co_await create_lease(call, request.id(), response->ttl());
-  response->set_id(id);
-  co_await set_header_after_write(call, response->mutable_header());
+  const json lease = co_await create_lease(call, request.id(), response->ttl());
+  response->set_id(lease.at("id").get<int64_t>());
+  co_await set_header_of_verb(call, lease, response->mutable_header());
 }
 
 Task<> lease_revoke(Call& call, const pb::LeaseRevokeRequest& request,
                     pb::LeaseRevokeResponse* response) {
   const json lease = co_await control_lease(call, engine_call(call), "lease.revoke", request.id());
   if (lease.is_null()) throw etcd_error(Code::kNotFound, "requested lease not found");
-  co_await set_header_after_write(call, response->mutable_header());
+  co_await set_header_of_verb(call, lease, response->mutable_header());
 }
 
 Task<> renew(Call& call, kvs_call options, Renewal* renewal) {
@@ -205,8 +205,8 @@ Task<> lease_leases(Call& call, const pb::LeaseLeasesRequest&, pb::LeaseLeasesRe
 
 Task<int64_t> lease_or_default(Call& call, int64_t id) {
   if (id != 0) co_return id;
-  const int64_t granted = co_await create_lease(call, 0, kDefaultTtlSeconds);
-  co_return granted;
+  const json granted = co_await create_lease(call, 0, kDefaultTtlSeconds);
+  co_return granted.at("id").get<int64_t>();
 }
 
 Task<bool> is_lease_alive(Call& call, int64_t id) {

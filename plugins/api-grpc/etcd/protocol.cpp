@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <nlohmann/json.hpp>
+
 namespace kvstore::grpc::etcd {
 namespace {
 
@@ -113,7 +115,7 @@ void set_header(const Call& call, uint64_t revision, pb::ResponseHeader* header)
   header->set_raft_term(call.keyspace().term);
 }
 
-Task<> set_header_after_write(Call& call, pb::ResponseHeader* header) {
+Task<uint64_t> await_applied(Call& call) {
   uint64_t revision = 0;
   const auto take = [&](const Reader& reader) { revision = reader.revision(); };
   try {
@@ -122,6 +124,13 @@ Task<> set_header_after_write(Call& call, pb::ResponseHeader* header) {
     error.may_have_committed = true;
     throw;
   }
+  co_return revision;
+}
+
+Task<> set_header_of_verb(Call& call, const nlohmann::json& result, pb::ResponseHeader* header) {
+  uint64_t revision = result.value("revision", uint64_t{0});
+  if (revision == 0) revision = co_await await_applied(call);  // an older leader omits it
+  raise_to(&call.keyspace().written_revision, revision);
   set_header(call, revision, header);
 }
 

@@ -24,8 +24,10 @@ inline constexpr Protocol kProtocol{translate, admit, /*extends_sessions=*/true}
 
 // [loop]
 void set_header(const Call& call, uint64_t revision, pb::ResponseHeader* header);
-// Waits until this node has applied a verb that has succeeded, and sets the header.
-Task<> set_header_after_write(Call& call, pb::ResponseHeader* header);
+// Waits until this node has applied a verb that has succeeded.  Returns a revision after it.
+Task<uint64_t> await_applied(Call& call);
+// Sets the header of a verb that has succeeded with `result`.
+Task<> set_header_of_verb(Call& call, const nlohmann::json& result, pb::ResponseHeader* header);
 
 // The result refers to the arguments.
 kvs_range to_engine_range(std::string_view key, std::string_view range_end);

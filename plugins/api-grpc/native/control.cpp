@@ -45,8 +45,16 @@ constexpr uint64_t kRelayMs = 50;
 
 Task<> run_verb(Call& call, kvs_call caller, const char* verb, nlohmann::json arguments,
                 Message* response) {
-  const nlohmann::json result = co_await control(call, caller, verb, arguments);
-  v1::merge_json(result.dump(), response);
+  const std::string document = arguments.dump();
+  std::string text;
+  uint64_t revision = 0;
+  const auto take = [&](const kvs_result& result) {
+    text = sdk::view(result.json);
+    revision = result.revision;
+  };
+  co_await api::control(call, caller, verb, document, take);
+  v1::merge_json(text, response);
+  header_of(response)->set_revision(revision);
 }
 
 nlohmann::json arguments_of(const Message& request) {

@@ -16,8 +16,7 @@ struct BoundMethod {
 };
 
 v1::ResponseHeader* complete_header(const Call& call, Message* response) {
-  auto* header = static_cast<v1::ResponseHeader*>(
-      response->GetReflection()->MutableMessage(response, response->GetDescriptor()->field(0)));
+  v1::ResponseHeader* header = header_of(response);
   header->set_cluster_id(call.node().cluster_uuid);
   header->set_node_id(call.context().node_name);
   header->set_term(call.keyspace().term);
@@ -107,6 +106,11 @@ void add_service(Router* router) {
 const v1::RequestHeader& header_of(const Message& request) {
   return static_cast<const v1::RequestHeader&>(
       request.GetReflection()->GetMessage(request, request.GetDescriptor()->field(0)));
+}
+
+v1::ResponseHeader* header_of(Message* response) {
+  return static_cast<v1::ResponseHeader*>(
+      response->GetReflection()->MutableMessage(response, response->GetDescriptor()->field(0)));
 }
 
 kvs_call caller_of(Call& call, const v1::RequestHeader& header, uint64_t default_ms) {

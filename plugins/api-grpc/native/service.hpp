@@ -35,6 +35,7 @@ void add_write_methods(Router* router);
 void add_control_methods(Router* router);
 
 const v1::RequestHeader& header_of(const Message& request);
+v1::ResponseHeader* header_of(Message* response);
 // Like engine_call(), with the timeout in the header or else `default_ms`.
 kvs_call caller_of(Call& call, const v1::RequestHeader& header, uint64_t default_ms = kTimeoutMs);
 
