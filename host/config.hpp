@@ -141,6 +141,7 @@ struct Config {
   std::vector<std::string> peers;
   std::vector<std::string> initial_members;  // "name=host:port"
   std::string plugin_dir;                    // never empty after finish()
+  bool set_etcd_data_aside = false;
   bool hold_feature_level = false;
   bool checked = false;
   bool core_dumps = false;

@@ -15,6 +15,7 @@
 #include "progress.hpp"
 #include "restore/keys.hpp"
 #include "seal/sealed_file.hpp"
+#include "wire/etcd_guard.hpp"
 #include "wire/replay_file.hpp"
 
 namespace kvstore::cli {
@@ -133,6 +134,13 @@ Status place_chain(restore::MomentReader* reader, const seal::KeyPtr& key,
   return output_status(base.commit(/*replace=*/true));
 }
 
+Status write_small_file(const std::filesystem::path& dir, const char* name, Bytes text) {
+  DurableOutput file = restore_output(dir, name);
+  std::optional<std::string> failure = file.open();
+  if (!failure) failure = file.write(text);
+  return output_status(failure ? failure : file.commit(/*replace=*/true));
+}
+
 }  // namespace
 
 bool is_data_dir_used(const std::filesystem::path& dir) {
@@ -156,6 +164,8 @@ Status check_data_dir(const std::filesystem::path& dir, bool force) {
                      " already exists and is ready to be restored; use --force to replace it");
     }
     if (name == "LOCK" || name == "lost+found" || wire::is_restore_file(name)) continue;
+    const std::string guard = wire::kEtcdGuardName;
+    if ((name == guard || name == guard + ".tmp") && it->is_regular_file(error)) continue;
     return invalid(dir.string() + " is not empty (" + escape(name) +
                    "): restore into an empty directory");
   }
@@ -214,10 +224,10 @@ Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan) {
   } else if (::unlink(changes.c_str()) != 0 && errno != ENOENT) {
     return backup::file_error(changes);
   }
-  DurableOutput file = restore_output(dir, wire::kRestorePlanName);
-  std::optional<std::string> failure = file.open();
-  if (!failure) failure = file.write(document.dump() + "\n");
-  return output_status(failure ? failure : file.commit(/*replace=*/true));
+  // Any backup may be meant for kvstore-etcd.
+  if (Status s = write_small_file(dir, wire::kEtcdGuardName, wire::kEtcdGuardText); !s.ok())
+    return s;
+  return write_small_file(dir, wire::kRestorePlanName, document.dump() + "\n");
 }
 
 Result<std::optional<uint64_t>> place_moment(restore::MomentReader* reader, const seal::KeyPtr& key,

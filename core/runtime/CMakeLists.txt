@@ -6,7 +6,7 @@ add_subdirectory(auth)
 kvs_library(kvstore_runtime
   SOURCES auth/auth_metrics.cpp auth/auth_startup.cpp auth/auth_verbs.cpp auth/gate.cpp auth/gate_waiting.cpp
           clock.cpp listen_check.cpp node_info.cpp server.cpp data_dir/ballast.cpp data_dir/damage_mark.cpp
-          data_dir/disk_monitor.cpp data_dir/durable_file.cpp data_dir/holdings_file.cpp
+          data_dir/disk_monitor.cpp data_dir/durable_file.cpp data_dir/etcd_folder.cpp data_dir/holdings_file.cpp
           data_dir/identity_file.cpp data_dir/keyring_file.cpp data_dir/restore_file.cpp
           data_dir/restore_pairs.cpp data_dir/startup_checks.cpp data_dir/storage_directory.cpp
           engine/engine.cpp engine/engine_blob.cpp engine/engine_control.cpp engine/engine_convert.cpp

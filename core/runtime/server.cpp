@@ -14,6 +14,7 @@
 #include "runtime/clock.hpp"
 #include "runtime/data_dir/ballast.hpp"
 #include "runtime/data_dir/damage_mark.hpp"
+#include "runtime/data_dir/etcd_folder.hpp"
 #include "runtime/data_dir/startup_checks.hpp"
 #include "runtime/engine/engine_router.hpp"
 #include "runtime/keyspaces/replica_set.hpp"
@@ -124,6 +125,9 @@ Status Server::Impl::start_parts() {
   if (Status s = open_transport(); !s.ok()) return s;
   if (Status s = open_apis(); !s.ok()) return s;
   if (Status s = replica.claim(fresh, restore || restart_options); !s.ok()) return s;
+  if (options.sets_etcd_data_aside) {
+    if (Status s = set_etcd_folder_aside(options.data_dir); !s.ok()) return s;
+  }
   // All checks that can refuse the start belong above. Opening a store changes its files.
   ballast.release();
   warn_if_full(options.data_dir);
@@ -133,6 +137,7 @@ Status Server::Impl::start_parts() {
   if (Status s = finish_first_start(); !s.ok()) return s;
   if (Status s = replica.start({identity, file.removed, salvages}); !s.ok()) return s;
   if (Status s = hosted.start(identity); !s.ok()) return s;
+  if (options.keeps_etcd_out) keep_etcd_out(options.data_dir);
   disk_monitor.start(
       {options.data_dir + "/log", options.data_dir + "/state", options.data_dir + "/journal"},
       std::bind_front(&Impl::on_disk_use, this));

@@ -58,6 +58,8 @@ struct ServerOptions {
   std::string advertise_address;    // empty: bind_address with the bound port
   bool checked = false;             // plugins behind the checking proxy
   bool peers_tls_required = false;  // tls.peers is "required"
+  bool keeps_etcd_out = false;      // see data_dir/etcd_folder.hpp
+  bool sets_etcd_data_aside = false;
   uint64_t tick_ms = 25;
   uint64_t lane_queue_bytes_max = 64 << 20;
   uint32_t snapshot_chunk_timeout_ms = 30'000;

@@ -42,8 +42,8 @@
 #include "host/tls/quorum_guard.hpp"
 #include "host/tls/service.hpp"
 #include "runtime/audit/log.hpp"
+#include "runtime/data_dir/etcd_folder.hpp"
 #include "runtime/data_dir/identity_file.hpp"
-#include "runtime/data_dir/startup_checks.hpp"
 
 namespace kvstore::host {
 namespace {
@@ -59,7 +59,8 @@ Program program;  // constant once run_daemon() has set it
 Status check_etcd_data(const Config& config) {
   if (config.compatibility != "etcd") return Status();
   // kvstore-server must keep opening every directory that it has written.
-  const bool allows_both = std::string_view(program.name) == "kvstore-server";
+  const bool allows_both =
+      std::string_view(program.name) == "kvstore-server" || config.set_etcd_data_aside;
   return node::runtime::check_not_of_etcd(config.data_dir, allows_both);
 }
 

@@ -216,6 +216,8 @@ Result<ServerOptions> make_server_options(const Config& config, Loader* loader, 
   out.node.membership = membership_policy(config.membership);
   out.metrics = metrics->table();
   out.has_etcd_metrics = config.compatibility == "etcd";
+  out.keeps_etcd_out = config.compatibility == "etcd";
+  out.sets_etcd_data_aside = out.keeps_etcd_out && config.set_etcd_data_aside;
   out.metrics_text = [metrics] { return metrics->expose(); };
   out.add_keyspace_metrics = [metrics](ServerOptions* keyspace) {
     const std::shared_ptr<const Metrics> own = metrics->add_keyspace(keyspace->keyspace);

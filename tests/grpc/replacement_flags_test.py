@@ -156,6 +156,7 @@ def test_a_directory_of_etcd_is_refused_and_migrated():
             equal(list(node.auth.RoleList().roles), ["late"])
         nodes[0].stop()
         run(*nodes[0].command()[2:], f"--salvage={behind}/salvaged")
+        (nodes[0].data_dir / "member").unlink()
         shutil.move(behind / "member", nodes[0].data_dir)
         assert "both etcd and kvstore" in run(*nodes[0].command()[2:], code=1)[1]
 

@@ -1,6 +1,5 @@
 #include "runtime/data_dir/startup_checks.hpp"
 
-#include <filesystem>
 #include <tuple>
 
 #include <fmt/format.h>
@@ -31,28 +30,6 @@ Status check_feature_level(const ServerOptions& options, const IdentityFile& kno
           fmt::format("the data has feature level {}, but this version of kvstore supports at most "
                       "{}: install a newer version",
                       known.feature_level, options.node.feature_level_max)};
-}
-
-Status check_not_of_etcd(const std::string& data_dir, bool allows_both) {
-  const auto has = [&](const char* name) {
-    std::error_code ignored;
-    return std::filesystem::exists(std::filesystem::path(data_dir) / name, ignored);
-  };
-  if (!has("member/snap") && !has("member/wal")) return Status();
-  if (!has("node.json")) {
-    return {Code::kIncompatible,
-            fmt::format("{0} is a data directory of etcd, and was left unchanged. To migrate it, "
-                        "run 'etcdctl snapshot save FILE' once, and stop all members. On each, "
-                        "move the folder 'member' away, and run 'kvstore-client snapshot restore "
-                        "FILE --data-dir {0}'. See 'In place' in docs/from-etcd.md",
-                        data_dir)};
-  }
-  if (allows_both) return Status();
-  return {Code::kIncompatible,
-          fmt::format("{} has data of both etcd and kvstore, and was left unchanged. If kvstore's "
-                      "is newer, move the folder 'member' away. Otherwise migrate again; see 'In "
-                      "place' in docs/from-etcd.md",
-                      data_dir)};
 }
 
 Status lacks_identity(const std::string& data_dir) {

@@ -19,10 +19,6 @@ Status check_engines(const ServerOptions& options, const IdentityFile& known);
 // INCOMPATIBLE if the directory's cluster has a higher feature level than this version supports.
 Status check_feature_level(const ServerOptions& options, const IdentityFile& known);
 
-// INCOMPATIBLE if the directory has etcd's data.  With `allows_both`, only if it has none of
-// kvstore.
-Status check_not_of_etcd(const std::string& data_dir, bool allows_both);
-
 // Returns the error for stores without node.json.
 Status lacks_identity(const std::string& data_dir);
 

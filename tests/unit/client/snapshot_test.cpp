@@ -211,7 +211,8 @@ TEST_CASE("restore places a good file in an empty directory, and changes nothing
   CHECK((read_file(data + "/restore.snapshot") == bytes));
   CHECK(restore("f", data).code == 5);
   CHECK(restore("f", data, true).code == 0);
-  CHECK(std::distance(fs::directory_iterator(data), {}) == 2);
+  CHECK(std::distance(fs::directory_iterator(data), {}) == 3);
+  CHECK(fs::is_regular_file(fs::path(data) / "member"));
   CHECK(nlohmann::json::parse(read_file(data + "/restore.json"))["revision"] == 1'000'000'041);
 
   write_file(dir.at("newer"), snapshot_bytes(wire::kVersionMax + 1));

@@ -1,0 +1,69 @@
+#include "runtime/data_dir/etcd_folder.hpp"
+
+#include <cstdio>
+#include <filesystem>
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "base/log.hpp"
+#include "runtime/data_dir/durable_file.hpp"
+#include "wire/etcd_guard.hpp"
+#include "wire/snapshot_file.hpp"
+
+namespace kvstore::node::runtime {
+
+Status check_not_of_etcd(const std::string& data_dir, bool allows_both) {
+  const auto has = [&](const char* name) {
+    std::error_code ignored;
+    return std::filesystem::exists(std::filesystem::path(data_dir) / name, ignored);
+  };
+  if (!has("member/snap") && !has("member/wal")) return Status();
+  if (!has("node.json") && !has(wire::kRestoreFileName)) {
+    return {Code::kIncompatible,
+            fmt::format("{0} is a data directory of etcd, and was left unchanged. To migrate it, "
+                        "run 'etcdctl snapshot save FILE' once, and stop all members. On each, "
+                        "move the folder 'member' away, and run 'kvstore-client snapshot restore "
+                        "FILE --data-dir {0}'. See 'In place' in docs/from-etcd.md",
+                        data_dir)};
+  }
+  if (allows_both) return Status();
+  return {
+      Code::kIncompatible,
+      fmt::format("{} has data of both etcd and kvstore, and was left unchanged. To continue "
+                  "with kvstore's, start once with --set set_etcd_data_aside=true. To use etcd's, "
+                  "migrate again; see 'In place' in docs/from-etcd.md",
+                  data_dir)};
+}
+
+Status set_etcd_folder_aside(const std::string& data_dir) {
+  const std::string folder = data_dir + '/' + wire::kEtcdGuardName;
+  std::error_code ignored;
+  if (!std::filesystem::is_directory(folder, ignored)) return Status();
+  const File database(::open((folder + "/snap/db").c_str(), O_RDONLY | O_CLOEXEC));
+  if (database.fd >= 0 && ::flock(database.fd, LOCK_SH | LOCK_NB) != 0)
+    return {Code::kBusy, fmt::format("etcd is using {}: stop it first", folder)};
+  std::string aside;
+  for (int number = 1; aside.empty() || std::filesystem::exists(aside, ignored); ++number)
+    aside = fmt::format("{}.etcd-{}", folder, number);
+  if (std::rename(folder.c_str(), aside.c_str()) != 0) return io_error("cannot rename", folder);
+  KVS_LOG(kWarn, "server", "moved etcd's data to {}; kvstore does not have its writes", aside);
+  return Status();
+}
+
+void keep_etcd_out(const std::string& data_dir) {
+  const std::string path = data_dir + '/' + wire::kEtcdGuardName;
+  std::error_code ignored;
+  if (std::filesystem::is_regular_file(path, ignored)) return;
+  ::rmdir(path.c_str());  // succeeds only if it is empty
+  const Status status =
+      std::filesystem::exists(path, ignored)
+          ? Status(Code::kConflict, path + " exists; set_etcd_data_aside renames it")
+          : write_durable_file(data_dir, wire::kEtcdGuardName, wire::kEtcdGuardText);
+  if (!status.ok())
+    KVS_LOG(kWarn, "server", "etcd could start on this data directory: {}", status.message());
+}
+
+}  // namespace kvstore::node::runtime
