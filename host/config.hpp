@@ -53,6 +53,7 @@ struct RaftConfig {
 struct AuthConfig {
   bool required = false;
   std::string root_password_file;
+  bool allow_plaintext = false;
   bool open_metrics = false;
   uint64_t hash_cost = 5;
   uint64_t session_ms = 3'600'000;

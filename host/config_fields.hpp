@@ -37,6 +37,7 @@ template <typename Visit, typename Auth>
 void auth_fields(Visit&& visit, Auth& c) {
   visit("required", c.required);
   visit("root_password_file", c.root_password_file);
+  visit("allow_plaintext", c.allow_plaintext);
   visit("open_metrics", c.open_metrics);
   visit("hash_cost", c.hash_cost);
   visit("session_ms", c.session_ms);

@@ -104,6 +104,11 @@ Status set_auth(const Config& config, ServerOptions* out) {
   auth.empty_passwords = config.compatibility == "etcd";
   auth.trusts_loopback =
       config.compatibility == "etcd" && parse_address(config.bind_address).value().is_loopback();
+  auth.allows_plaintext = c.allow_plaintext;
+  if (c.allow_plaintext)
+    KVS_LOG(kWarn, "config",
+            "auth.allow_plaintext is set: without TLS, anyone on the network can read passwords "
+            "and bypass auth");
   auth.open_metrics = c.open_metrics;
   auth.hash_cost = c.hash_cost;
   auth.session_ms = c.session_ms;

@@ -2,10 +2,11 @@
 
 Method: real members, and a real etcd on their directories.
 """
+import os
 import subprocess
 
-from harness import BUILD, TIMEOUT, Etcd, equal, wait_for
-from replacement import members, run, start
+from harness import BUILD, ROOT, TIMEOUT, Etcd, basic, equal, fails, wait_for
+from replacement import get, members, run, start
 
 
 def check_etcd_refuses(etcd):
@@ -38,3 +39,37 @@ def test_etcd_refuses_the_directory():
         equal(node.kv.Range(key=b"k").kvs[0].value, b"v")
         assert (node.data_dir / "member.etcd-1/snap/db").exists()
         check_etcd_refuses(etcd)
+
+
+def test_auth_without_tls():
+    """The steps of Bitnami's start script, on an address that is not a loopback one."""
+    if not (host := os.environ.get("KVS_OWN_ADDRESS")):
+        script = 'ip link set lo up; ip address add $KVS_OWN_ADDRESS dev lo; exec "$@"'
+        subprocess.run(["env", "KVS_OWN_ADDRESS=10.0.0.1", "unshare", "--map-root-user", "--net", "sh", "-c", script,
+                        "sh", ROOT / "tests/run", "grpc", "replacement-cluster-auth-without-tls"], check=True)
+        return
+    with members() as (node,):
+        for flag in "listen-client-urls", "listen-peer-urls":
+            node.flags[flag] = node.flags[flag].replace("127.0.0.1", "0.0.0.0")
+        node.address = f"{host}:{node.grpc_port}"
+        start(node)
+        assert "TLS" in node.etcdctl("user", "add", "root:secret", ok=False)
+        node.stop()
+        node.variables = ["KVSTORE_SET=auth.allow_plaintext=true"]
+        start(node)
+        for command in ["user", "add", "root:secret"], ["user", "grant-role", "root", "root"], ["auth", "enable"]:
+            node.etcdctl(*command)
+        node.using(authorization=basic("root", "secret")).etcdctl("put", "k", "v")
+        with fails("INVALID_ARGUMENT", "etcdserver: user name is empty"):
+            node.kv.Range(key=b"k")
+
+
+def test_auth_status_needs_no_user():
+    with members() as (node,):
+        start(node)
+        node.etcdctl("user", "add", "root:secret")
+        node.etcdctl("auth", "enable")
+        assert node.auth.AuthStatus().enabled
+        assert '"enabled":true' in get(node.grpc_port, "/v3/auth/status", b"{}")[1]
+        with fails("UNAUTHENTICATED", "etcdserver: invalid auth token"):
+            node.auth.AuthStatus(metadata=[("token", "wrong")])

@@ -138,12 +138,14 @@ void AuthVerbs::begin(const JobPtr& job) {
 void AuthVerbs::step(const JobPtr& job) {
   const Control& control = *job->control;
   const kv::auth::RulesPtr rules = gate_->parts().machine->rules();
-  const Status allowed =
-      gate_->recheck(*rules, &job->verdict, {.arguments = &control.json, .action = control.verb});
+  const Status allowed = control.from_node
+                             ? Status()
+                             : gate_->recheck(*rules, &job->verdict,
+                                              {.arguments = &control.json, .action = control.verb});
   if (!allowed.ok()) return finish(job, allowed);
 
   const std::optional<std::string> password = auth::new_password(control.verb, control.json);
-  if (password && !job->secure) {
+  if (password && !job->secure && !gate_->options().allows_plaintext) {
     return finish(job, {Code::kUnauthenticated, "a password needs an encrypted connection: use TLS",
                         Reason::kTlsRequired});
   }
@@ -246,10 +248,11 @@ Status AuthVerbs::check_turning_on(const kv::auth::Rules& rules, bool force) con
             "certificates",
             Reason::kRootRequired};
   }
-  if (peers_tls_required_ || force) return Status();
+  if (peers_tls_required_ || force || gate_->options().allows_plaintext) return Status();
   return {Code::kConflict,
           "anyone who can reach the Raft port could bypass auth: set tls.peers to 'required', or "
-          "use 'force'; kvstore-etcd needs https:// peer URLs and --peer-trusted-ca-file"};
+          "use 'force'; kvstore-etcd needs https:// peer URLs and --peer-trusted-ca-file, or "
+          "KVSTORE_SET=auth.allow_plaintext=true"};
 }
 
 void AuthVerbs::finish(const JobPtr& job, const Status& status, std::string json) {

@@ -49,6 +49,7 @@ class Authenticator {
     PasswordAttempts* attempts = nullptr;
     uint64_t group = 0;
     bool empty_passwords = false;
+    bool allows_plaintext = false;
   };
   static constexpr size_t kCacheSlots = 1'024;  // per thread
 

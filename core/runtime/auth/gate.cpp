@@ -71,7 +71,7 @@ Gate::Gate(Parts parts, AuthOptions options)
       authenticator_(
           {[this] { return parts_.clock->now_ms(); }, [this] { return parts_.clock->wall_ms(); },
            parts_.cluster_id, options_.session_ms, &parts_.shared->attempts, parts_.group,
-           options_.empty_passwords},
+           options_.empty_passwords, options_.allows_plaintext},
           options_.hash_cost),
       first_catch_up_(parts_.catching_up, parts_.clock->now_ms()) {
   worker_.start("kvs-auth", parts_.pool, [](std::vector<std::function<void()>>* tasks) {

@@ -42,7 +42,7 @@ bool is_diagnostic(Bytes verb) {
 
 // Returns true if a plugin may use the verb for itself.
 bool takes_null_call(Bytes verb) {
-  return is_diagnostic(verb) || verb == "stats.put";
+  return is_diagnostic(verb) || verb == "stats.put" || verb == "auth.status";
 }
 
 // Adds the check of auth.required. The messages of the checks name nodes and files, so only users

@@ -89,7 +89,10 @@ Task<> auth_disable(Call& call, const pb::AuthDisableRequest&, pb::AuthDisableRe
 
 Task<> auth_status(Call& call, const pb::AuthStatusRequest&, pb::AuthStatusResponse* response) {
   const json arguments = json::object();
-  const json status = co_await control(call, "auth.status", arguments);
+  // etcd tells anyone, and start scripts ask before they know whether they need a user.
+  const bool is_open = call.context().options.etcd_rules && call.metadata().credential.empty();
+  const std::optional<kvs_call> caller = is_open ? kOwnCall : engine_call(call);
+  const json status = co_await control(call, caller, "auth.status", arguments);
   response->set_enabled(status.at("state") == "on");
   response->set_authrevision(status.at("rules_revision").get<uint64_t>() + 1);  // etcd starts at 1
   set_recent_header(call, response);
