@@ -53,6 +53,7 @@ class Gate {
 
   // Checks a request that has a completion, and starts it now or later.  `Request` has:
   //   AuditRecord audit;                  its completion finishes it, except after fail()
+  //   uint64_t deadline_ms;
   //   Access access() const;
   //   uint64_t bytes() const;             the memory that it holds while it waits
   //   Status start(const Verdict&);       after an error, it must not complete
@@ -67,6 +68,7 @@ class Gate {
     }
     const auto kept = std::make_shared<Request>(std::move(request));
     const auto resume = [kept](Verdict last) {
+      kept->deadline_ms += last.extra_ms;
       last.status = start(kept.get(), last);
       if (!last.status.ok()) kept->fail(last);
     };

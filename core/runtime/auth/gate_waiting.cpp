@@ -10,6 +10,8 @@ namespace kvstore::node::runtime {
 namespace {
 
 constexpr uint64_t kLoginRetryMs = 1'000;
+// How long a call without a deadline waits for its hash.
+constexpr uint64_t kHashWaitMs = 60'000;
 constexpr uint64_t kCatchUpCheckMs = 100;
 
 std::string user_source(uint64_t share) {
@@ -34,6 +36,7 @@ struct Gate::Waiting {
   Verdict verdict;
   std::function<void(Verdict)> done;
   Code barrier = Code::kOk;
+  bool has_default_deadline = false;
 };
 
 std::string Gate::waiting_source(const kvs_call& call, const Verdict& verdict) const {
@@ -71,6 +74,7 @@ bool Gate::defer(const kvs_call& call, const Access& access, uint64_t bytes, Ver
   const auto waiting = std::make_shared<Waiting>(
       Waiting{parts_.owner.lock(), CallCopy(call), access, parts_.clock->now_ms(),
               deadline_ms(call), queue, std::move(source), units, *verdict, std::move(done)});
+  waiting->has_default_deadline = call.deadline_ns == 0;
   wait(waiting);
   return true;
 }
@@ -79,7 +83,11 @@ void Gate::wait(const WaitingPtr& w) {
   if (!w->verdict.pending) return post([this, w] { finish(w); });
   if (w->verdict.awaits_catch_up) return await_catch_up(w);
   // Half of the time remains for the request, which may succeed without a quorum.
-  barrier((parts_.clock->now_ms() + w->deadline_ms) / 2, [this, w](Status status) {
+  const uint64_t now_ms = parts_.clock->now_ms();
+  uint64_t end_ms = (now_ms + w->deadline_ms) / 2;
+  // A login may have a long deadline for the sake of its hash.
+  if (w->access.login) end_ms = std::min(end_ms, now_ms + parts_.request_timeout_ms);
+  barrier(end_ms, [this, w](Status status) {
     w->barrier = status.code();
     after_barrier(w);
   });
@@ -109,13 +117,17 @@ void Gate::after_barrier(const WaitingPtr& w) {
   // A cluster without users ignores passwords.
   const bool ignored = w->verdict.status.ok() && thread_rules()->users().empty();
   if (!w->verdict.unverified || ignored) return finish(w);
-  parts_.shared->login.push(w->source, w->deadline_ms, [this, w](bool in_time) {
+  const uint64_t begin_ms = parts_.clock->now_ms();
+  const uint64_t end_ms =
+      std::max(w->deadline_ms, w->has_default_deadline ? begin_ms + kHashWaitMs : 0);
+  parts_.shared->login.push(w->source, end_ms, [this, w, begin_ms](bool in_time) {
     if (in_time) {
       verify_password(w);
     } else if (!w->verdict.status.ok()) {
       w->verdict.status = logins_waiting();
       w->verdict.retry_after_ms = kLoginRetryMs;
     }
+    if (w->has_default_deadline) w->verdict.extra_ms = parts_.clock->now_ms() - begin_ms;
     finish(w);
   });
 }

@@ -34,6 +34,7 @@ struct Access {
 struct Verdict {
   Status status;  // OK: the request may run
   uint64_t retry_after_ms = 0;
+  uint64_t extra_ms = 0;  // the wait for a hash, which does not count against a default deadline
 
   // The authenticated user, also if the request is denied.
   kv::auth::Caller caller;

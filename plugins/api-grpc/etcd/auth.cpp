@@ -39,13 +39,23 @@ void set_recent_header(const Call& call, Response* response) {
   set_header(call, revision, response->mutable_header());
 }
 
+// The queue of password hashes may take longer than the usual timeout.
+kvs_call hashing_call(Call& call) {
+  kvs_call caller = engine_call(call);
+  caller.deadline_ns = call.metadata().deadline_ns != net::kNever ? call.metadata().deadline_ns : 0;
+  return caller;
+}
+
 // Runs a verb whose result the response does not need.  If the verb fails with "not_granted", the
 // error has the text `not_granted`.
 template <typename Response>
 Task<> change_rules(Call& call, const char* verb, const json& arguments, Response* response,
                     const char* not_granted = "") {
+  const bool is_patient =
+      arguments.contains("password") && call.metadata().deadline_ns != net::kNever;
+  const kvs_call caller = is_patient ? hashing_call(call) : engine_call(call);
   try {
-    co_await control(call, verb, arguments);
+    co_await control(call, caller, verb, arguments);
   } catch (const EngineError& error) {
     if (error.code != "not_granted") throw;
     throw precondition_error(not_granted);
@@ -119,7 +129,7 @@ Task<> authenticate(Call& call, const pb::AuthenticateRequest& request,
   const json arguments = {{"user", request.name()}, {"password", request.password()}};
   std::exception_ptr failure;
   try {
-    const json session = co_await control(call, "auth.login", arguments);
+    const json session = co_await control(call, hashing_call(call), "auth.login", arguments);
     response->set_token(session.at("token").get<std::string>());
   } catch (EngineError& error) {
     if (error.status == KVS_E_INVALID) error.code = "login_failed";

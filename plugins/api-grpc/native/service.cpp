@@ -13,6 +13,7 @@ struct BoundMethod {
   const Message* request_type;
   const Message* response_type;
   Handler handler;
+  bool streams_requests;
 };
 
 v1::ResponseHeader* complete_header(const Call& call, Message* response) {
@@ -46,6 +47,28 @@ Task<> receive_request(Call& call, Message* request) {
   }
 }
 
+// The wait for the hash of a password ends at the client's deadline, not at the default one.
+Task<> run_patiently(Call& call, const BoundMethod& method, const Message& request,
+                     Message* response) {
+  constexpr uint64_t kPatienceMs = 60'000;  // without any deadline
+  const uint64_t deadline_ns = call.metadata().deadline_ns != net::kNever
+                                   ? call.metadata().deadline_ns
+                                   : call.now_ns() + kPatienceMs * kMillisecondNs;
+  while (true) {
+    const uint64_t default_ns = call.now_ns() + kTimeoutMs * kMillisecondNs;
+    try {
+      co_await method.handler(call, request, response);
+      co_return;
+    } catch (const EngineError& error) {
+      // An earlier refusal is for wrong passwords, or because the queue is full.
+      const bool has_waited = error.code == "too_many_logins" && call.now_ns() >= default_ns;
+      if (!has_waited || call.now_ns() >= deadline_ns || call.may_have_written()) throw;
+    }
+    call.check_active();
+    response->Clear();
+  }
+}
+
 Task<> serve_method(Call& call, const BoundMethod& method) {
   const std::unique_ptr<Message> request(method.request_type->New());
   const std::unique_ptr<Message> response(method.response_type->New());
@@ -62,7 +85,10 @@ Task<> serve_method(Call& call, const BoundMethod& method) {
   try {
     co_await receive_request(call, request.get());
     check_cluster(call, *request);
-    co_await method.handler(call, *request, response.get());
+    const bool is_patient = !method.streams_requests && header_of(*request).timeout_ms() == 0;
+    Task<> task = is_patient ? run_patiently(call, method, *request, response.get())
+                             : method.handler(call, *request, response.get());
+    co_await task;
   } catch (const v1::Error& error) {
     fail(error);
   } catch (const api::ApiError& error) {
@@ -88,7 +114,8 @@ void add_method(Router* router, const char* name, Handler handler) {
   const auto* method = service->FindMethodByName(name);
   auto* factory = google::protobuf::MessageFactory::generated_factory();
   const BoundMethod bound{factory->GetPrototype(method->input_type()),
-                          factory->GetPrototype(method->output_type()), std::move(handler)};
+                          factory->GetPrototype(method->output_type()), std::move(handler),
+                          method->client_streaming()};
   const Protocol protocol{
       [](const EngineError& error) { return status_of(to_message(api::error_of(error))); },
       refresh_node};

@@ -12,7 +12,7 @@ from collections import Counter
 
 from accounts import (APP, FAST_HASH, ROOT, Client, Load, add_app, add_root, login, ok, outcome,
                       secured, set_state)
-from harness import TIMEOUT, Cluster, basic, equal
+from harness import TIMEOUT, Cluster, basic, equal, wait_for
 
 READ = ("GET", "/kv/app/a")
 HASHES = "kvstore_auth_password_hashes_total"
@@ -93,6 +93,31 @@ def test_correct_logins_wait_their_turn():
             for other in others:
                 other.resume()
             equal(Counter(client.receive()[0] for client in clients.values()), {200: 130})
+
+
+def test_logins_outlast_the_default_timeout():
+    """A pause of the node stands for a busy machine."""
+    with secured(settings=DEFAULT_COST) as (node,):
+        users = [f"user{number}" for number in range(40)]
+        for user in users:
+            ok(node, "PUT", f"/auth/users/{user}", {"password": user, "roles": ["app"]})
+        anonymous, calls, clients, hashes = node.using(authorization=None), [], [], node.metric(HASHES)
+        native = anonymous.stub("kvstore.v1.KvStore")
+        for etcd_user, native_user, reader, http_user in zip(*[iter(users)] * 4, strict=True):
+            calls += [anonymous.auth.Authenticate.future(name=etcd_user, password=etcd_user),
+                      native.Login.future(user=native_user, password=native_user)]
+            clients += [Client(node, basic(reader, reader)), Client(node, None)]
+            clients[-2].start(*READ)
+            clients[-1].start("POST", "/auth/login", {"user": http_user, "password": http_user})
+        calls += [node.auth.UserAdd.future(name=f"new {user}", password=user) for user in users[:10]]
+        wait_for("the first hashes", lambda: node.metric(HASHES) > hashes + 4)
+        node.pause()
+        time.sleep(7.5)
+        node.resume()
+        # A request that was past its hash during the pause has timed out.
+        assert 429 not in [client.receive()[0] for client in clients]
+        assert "RESOURCE_EXHAUSTED" not in [call.code().name for call in calls]
+        assert node.metric(HASHES) >= hashes + len(users)
 
 
 def test_an_unknown_user_costs_the_same_hash():
