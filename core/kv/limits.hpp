@@ -20,6 +20,9 @@ struct BatchLimits {
 // Exceeding it is INVALID.  Data that a range delete moves into the history counts only against
 // kTxnHistoryBytesMax.
 inline constexpr uint64_t kTxnReadBytesMax = 16 << 20;
+// From kWideComparesLevel, comparisons with absent_as_zero may visit and read this many times as
+// much.  etcd has no limit, and unlike a read, a comparison cannot run outside its transaction.
+inline constexpr uint64_t kWideCompareFactor = 16;
 
 // All limits except `batch` affect results and must be equal on all nodes.  Only tests and the
 // Replayer change them.

@@ -35,7 +35,7 @@ struct ChangePosition {
 // The feature level of a new cluster.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
 // The highest feature level that this build supports.
-inline constexpr uint32_t kFeatureLevelMax = 13;
+inline constexpr uint32_t kFeatureLevelMax = 14;
 // The feature level that added what etcd's API needs.  README.md lists the changes.
 inline constexpr uint32_t kEtcdLevel = 5;
 // The feature level that added access control.
@@ -54,6 +54,8 @@ inline constexpr uint32_t kMirrorLevel = 11;
 inline constexpr uint32_t kVersionOriginLevel = 12;
 // The feature level that adds alarms and shared leases.
 inline constexpr uint32_t kAlarmsLevel = 13;
+// The feature level from which etcd's comparisons of ranges have their own, higher limits.
+inline constexpr uint32_t kWideComparesLevel = 14;
 
 // The time and the author of a change.  It is only information: no outcome may depend on it.
 struct Origin {

@@ -58,7 +58,10 @@ bool TxnExecutor::compare_all(const std::vector<Compare>& compares, const uint32
                               bool* holds) {
   *holds = true;
   for (size_t i = 0; i < compares.size() && *holds; i++) {
+    const bool is_wide = compares[i].absent_as_zero && batch_.feature_level() >= kWideComparesLevel;
+    if (is_wide) std::swap(scanned_, wide_scanned_);
     if (!compare_one(compares[i], slots[i], holds)) return false;
+    if (is_wide) std::swap(scanned_, wide_scanned_);
   }
   return true;
 }
@@ -144,20 +147,22 @@ bool TxnExecutor::is_deleted(Bytes key) const {
 // Counts each key that the store has in the range, deleted by the transaction or not, and each one
 // that the transaction created.  Which keys have slots must not matter: that differs between nodes.
 bool TxnExecutor::count_visit(uint64_t bytes) {
-  if (++visits_ <= limits_.txn_visits_max) return count_read(bytes);
+  const uint64_t visits_max = limits_.txn_visits_max * scanned_.factor;
+  if (++scanned_.visits <= visits_max) return count_read(bytes);
   return reject_size(
       fmt::format("a transaction may visit at most {} keys in its ranges: narrow them, or "
                   "read or count them outside the transaction",
-                  limits_.txn_visits_max));
+                  visits_max));
 }
 
 bool TxnExecutor::count_read(uint64_t bytes) {
-  read_bytes_ += bytes;
-  if (read_bytes_ <= limits_.txn_read_bytes_max + history_bytes_) return true;
+  const uint64_t bytes_max = limits_.txn_read_bytes_max * scanned_.factor;
+  scanned_.bytes += bytes;
+  if (scanned_.bytes <= bytes_max + history_bytes_) return true;
   return reject_size(
       fmt::format("a transaction may read at most {} bytes of keys and values in its "
                   "ranges: narrow them, or read or count them outside the transaction",
-                  limits_.txn_read_bytes_max));
+                  bytes_max));
 }
 
 // From feature level 4, the key that ends the iteration is not counted, because a key beyond the

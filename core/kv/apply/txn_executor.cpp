@@ -102,8 +102,8 @@ void TxnExecutor::begin(const Txn& txn) {
   revision_ = batch_.machine().revision + 1;
   changed_ = false;
   result_bytes_ = 0;
-  visits_ = 0;
-  read_bytes_ = 0;
+  scanned_ = {};
+  wide_scanned_ = {.factor = kWideCompareFactor};
   history_bytes_ = 0;
   serial_++;
   steps_.clear();

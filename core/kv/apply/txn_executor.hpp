@@ -71,6 +71,11 @@ class TxnExecutor {
     uint32_t slot;
     bool holds;  // kTxn: the outcome of its comparisons
   };
+  struct Scanned {
+    uint64_t factor = 1;  // of the limits
+    uint64_t visits = 0;
+    uint64_t bytes = 0;
+  };
   using Visit = FunctionRef<bool(Bytes key, const Record& record)>;
 
   void begin(const Txn& txn);
@@ -126,8 +131,8 @@ class TxnExecutor {
   Origin origin_;
   bool changed_ = false;
   uint64_t result_bytes_ = 0;
-  uint64_t visits_ = 0;
-  uint64_t read_bytes_ = 0;
+  Scanned scanned_;
+  Scanned wide_scanned_;  // takes the place of scanned_ during a wide comparison
   size_t ops_begin_ = 0;
   uint64_t serial_ = 0;  // of the transaction
   uint64_t history_bytes_ = 0;

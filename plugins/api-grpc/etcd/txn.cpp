@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "etcd/kv.hpp"
+#include "etcd/late_reads.hpp"
 #include "etcd/range.hpp"
 #include "etcd/validate.hpp"
 #include "etcd/write.hpp"
@@ -161,7 +162,9 @@ Task<> run_reading_txn(Call& call, uint32_t consistency, const pb::TxnRequest& r
 // below a prefix is allowed to.
 class WritingTxn {
  public:
-  WritingTxn(Call& call, const pb::TxnRequest& request) : call_(call), request_(request) {}
+  // With `reads_late`, ranges and previous values are read from the history afterwards.
+  WritingTxn(Call& call, const pb::TxnRequest& request, bool reads_late)
+      : call_(call), request_(request), reads_late_(reads_late) {}
 
   Task<> run(const std::vector<const pb::RequestOp*>& ops, pb::TxnResponse* response) {
     const pb::RequestOp& write = **std::ranges::find_if_not(ops, &pb::RequestOp::has_request_range);
@@ -184,6 +187,7 @@ class WritingTxn {
 
     const uint64_t before = revision - (std::ranges::any_of(steps_, has_written) ? 1 : 0);
     co_await items_.complete(before);
+    if (reads_late_) co_await read_late(before);
     uint64_t seen = before;
     for (const TxnStep& step : steps_) {
       if (has_written(step)) seen = revision;
@@ -230,6 +234,25 @@ class WritingTxn {
     }
   }
 
+  Task<> read_late(uint64_t before) {
+    const auto fill = [this](const Reader& reader) {
+      LateReads reads(call_, reader);
+      for (const auto& [op, out] : steps_) {
+        call_.check_active();
+        if (op->has_request_put()) {
+          reads.add(op->request_put());
+        } else if (op->has_request_delete_range()) {
+          reads.add(op->request_delete_range());
+        } else if (!reads_history(*op)) {
+          reads.read(op->request_range(), out->mutable_response_range());
+        }
+      }
+    };
+    co_await read_after_write(call_, before, fill, ReadCost::kScan);
+  }
+
+  bool is_read_late(const pb::RequestOp& op) const { return reads_late_ && op.has_request_range(); }
+
   void add_failure(const pb::RequestOp& op, Status status) {
     const sdk::Host& host = call_.context().host;
     constexpr size_t kKeptBytesMax = 4000;  // leaves room within the longest key
@@ -271,7 +294,7 @@ class WritingTxn {
       op.kind = KVS_OP_PUT;
       op.flags = KVS_OP_KEEP_VALUE;
       op.range.key = sdk::slice(failures_[&request].absent_key);
-    } else if (reads_history(request)) {
+    } else if (reads_history(request) || is_read_late(request)) {
       return;
     } else if (request.has_request_range()) {
       op = to_op(request.request_range());
@@ -285,6 +308,7 @@ class WritingTxn {
       op.kind = KVS_OP_TXN;
       op.txn = build(request.request_txn());
     }
+    if (reads_late_ && (op.flags & KVS_OP_PREV) != 0) op.flags |= KVS_OP_KEYS_ONLY;
     ops->push_back(op);
   }
 
@@ -303,7 +327,7 @@ class WritingTxn {
       steps_.push_back({&op, out});
       if (reads_history(op)) {
         out->mutable_response_range()->Swap(&history_[&op]);
-      } else {
+      } else if (!is_read_late(op)) {
         take_result(*(*next)++, out);
       }
     }
@@ -346,6 +370,7 @@ class WritingTxn {
 
   Call& call_;
   const pb::TxnRequest& request_;
+  const bool reads_late_;
   std::string_view written_key_;  // of the first write
   std::map<const pb::RequestOp*, api::ValueWriter> uploads_;
   std::map<const pb::RequestOp*, pb::RangeResponse> history_;
@@ -354,6 +379,28 @@ class WritingTxn {
   ReturnedItems items_{call_};
   std::vector<TxnStep> steps_;
 };
+
+bool returns_items(const pb::RequestOp* op) {
+  return op->has_request_range() || op->request_put().prev_kv() ||
+         op->request_delete_range().prev_kv();
+}
+
+// A compaction can overtake a late read, so that is only the second choice.
+Task<> run_writing_txn(Call& call, const pb::TxnRequest& request,
+                       const std::vector<const pb::RequestOp*>& ops, pb::TxnResponse* response) {
+  try {
+    WritingTxn whole(call, request, /*reads_late=*/false);
+    co_await whole.run(ops, response);
+    co_return;
+  } catch (const EngineError& error) {
+    if (error.code != "txn_too_large" || error.may_have_committed ||
+        std::ranges::none_of(ops, returns_items))
+      throw;
+  }
+  call.check_active();
+  WritingTxn writes(call, request, /*reads_late=*/true);
+  co_await writes.run(ops, response);
+}
 
 }  // namespace
 
@@ -376,8 +423,7 @@ Task<> txn(Call& call, const pb::TxnRequest& request, pb::TxnResponse* response)
     co_await run_reading_txn(call, consistency, request, response);
   } else {
     check_size(call, request);
-    WritingTxn writing(call, request);
-    co_await writing.run(ops, response);
+    co_await run_writing_txn(call, request, ops, response);
   }
 }
 

@@ -38,22 +38,26 @@ void ReturnedItems::copy(const kvs_item& item, mvccpb::KeyValue* out, bool wants
 }
 
 Task<> ReturnedItems::complete(uint64_t before) {
+  // An item is either from before the transaction or was written by it.
+  for (uint64_t revision = before; revision <= before + 1; ++revision) {
+    const auto is_due = [&](const mvccpb::KeyValue* item) {
+      return std::max(before, static_cast<uint64_t>(item->mod_revision())) == revision;
+    };
+    const auto fill = [&](const Reader& reader) {
+      for (mvccpb::KeyValue* item : incomplete_) {
+        if (is_due(item)) item->set_value(reader.value(item->key()));
+      }
+    };
+    if (std::ranges::none_of(incomplete_, is_due)) continue;
+    co_await read_after_write(call_, revision, fill, ReadCost::kSmall);
+  }
+}
+
+Task<> read_after_write(Call& call, uint64_t revision, api::OnReader fn, ReadCost cost) {
+  kvs_read_options options = read_options(KVS_READ_STALE, revision);
+  options.min_revision = revision;
   try {
-    // An item is either from before the transaction or was written by it.
-    for (uint64_t revision = before; revision <= before + 1; ++revision) {
-      const auto is_due = [&](const mvccpb::KeyValue* item) {
-        return std::max(before, static_cast<uint64_t>(item->mod_revision())) == revision;
-      };
-      const auto fill = [&](const Reader& reader) {
-        for (mvccpb::KeyValue* item : incomplete_) {
-          if (is_due(item)) item->set_value(reader.value(item->key()));
-        }
-      };
-      if (std::ranges::none_of(incomplete_, is_due)) continue;
-      kvs_read_options options = read_options(KVS_READ_STALE, revision);
-      options.min_revision = revision;
-      co_await read(call_, options, fill);
-    }
+    co_await read(call, options, fn, cost);
   } catch (EngineError& error) {
     error.may_have_committed = true;
     throw;

@@ -16,6 +16,9 @@ void check_size(const Call& call, const Message& request);
 kvs_op to_op(const pb::PutRequest& request);
 kvs_op to_op(const pb::DeleteRangeRequest& request);
 
+// Reads a revision once this node has it.  An error says that the write may have taken effect.
+Task<> read_after_write(Call& call, uint64_t revision, api::OnReader fn, ReadCost cost);
+
 // Copies the items of a transaction's result, and reads the values that the result omits.
 class ReturnedItems {
  public:
