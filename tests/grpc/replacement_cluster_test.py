@@ -73,3 +73,16 @@ def test_auth_status_needs_no_user():
         assert '"enabled":true' in get(node.grpc_port, "/v3/auth/status", b"{}")[1]
         with fails("UNAUTHENTICATED", "etcdserver: invalid auth token"):
             node.auth.AuthStatus(metadata=[("token", "wrong")])
+
+
+def test_no_member_is_added_while_one_of_three_is_down():
+    with members(3) as nodes:
+        start(*nodes)
+        cluster, new = nodes[0].cluster, {"peerURLs": ["http://127.0.0.1:1"]}
+        added = wait_for("a stable cluster", lambda: cluster.MemberAdd(**new, isLearner=True))
+        cluster.MemberRemove(ID=added.member.ID)
+        nodes[2].stop()
+        wait_for("a leader", lambda: nodes[0].kv.Put(key=b"k"))
+        for is_learner in True, False:
+            with fails("UNAVAILABLE", "etcdserver: unhealthy cluster"):
+                cluster.MemberAdd(**new, isLearner=is_learner)

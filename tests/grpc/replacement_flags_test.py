@@ -125,9 +125,9 @@ def test_a_change_of_members_needs_a_stable_quorum():
         nodes[2].stop()
         with fails("UNAVAILABLE", "etcdserver: unhealthy cluster"):
             nodes[0].cluster.MemberRemove(ID=ids[1])
+        nodes[0].cluster.MemberRemove(ID=ids[2])
         wait_for("an addition", lambda: nodes[0].cluster.MemberAdd(
             peerURLs=[f"http://127.0.0.1:{free_port()}"]))
-        nodes[0].cluster.MemberRemove(ID=ids[2])
 
 
 def test_a_directory_of_etcd_is_refused_and_migrated():

@@ -66,10 +66,11 @@ void MemberChanges::add(ControlPtr control) {
   call.must_exist = args.boolean("existing", false);
   const uint64_t timeout_ms = args.number("timeout_ms", 10'000);
   const uint64_t stable_ms = args.number("stable_ms", 0);
+  const bool counts_new = args.boolean("count_new", false);
   if (!args.error().empty()) {
     return control->fail(invalid_argument(args.error()));
   }
-  if (Status s = check_stable(stable_ms, nullptr); !s.ok()) return control->fail(s);
+  if (Status s = check_stable(stable_ms, nullptr, counts_new); !s.ok()) return control->fail(s);
   if (Status s = check_host_only(wanted); !s.ok()) return control->fail(s);
   if (Status s = assign_id(&wanted); !s.ok()) return control->fail(s);
   // Finish shortly before the caller's deadline, so that the response can report the progress.
@@ -107,7 +108,8 @@ Status MemberChanges::check_forwardable(const Control& control) const {
 }
 
 // Checks that a majority of the voters, without `leaving`, have been connected for `stable_ms`.
-Status MemberChanges::check_stable(uint64_t stable_ms, const MemberInfo* leaving) const {
+Status MemberChanges::check_stable(uint64_t stable_ms, const MemberInfo* leaving,
+                                   bool counts_new) const {
   if (stable_ms == 0) return Status();
   size_t voters = 0, stable = 0;
   for (const raft::Member& member : ctx_.raft().configuration().members) {
@@ -118,6 +120,7 @@ Status MemberChanges::check_stable(uint64_t stable_ms, const MemberInfo* leaving
         peer != nullptr && peer->connected && ctx_.now_ms() - peer->connected_ms >= stable_ms;
     if (is_stable || member.id == ctx_.identity().id) ++stable;
   }
+  if (counts_new && voters > 1) ++voters;  // a single node could never grow otherwise
   if (2 * stable > voters) return Status();
   return {Code::kConflict,
           fmt::format("only {} of {} voters have been connected for {} ms: try again later", stable,

@@ -50,7 +50,7 @@ class MemberChanges {
     bool must_exist = false;
   };
 
-  Status check_stable(uint64_t stable_ms, const MemberInfo* leaving) const;
+  Status check_stable(uint64_t stable_ms, const MemberInfo* leaving, bool counts_new = false) const;
   Status check_host_only(const Admission& admission) const;
   Status assign_id(Admission* admission) const;
   void admit(AddCall call);

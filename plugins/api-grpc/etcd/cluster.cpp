@@ -93,6 +93,7 @@ Task<> member_add(Call& call, const pb::MemberAddRequest& request,
   nlohmann::json change = new_change(call);
   change["address"] = member.peer_address;
   change["learner"] = member.is_learner;
+  change["count_new"] = true;
   const nlohmann::json added = co_await control(call, "cluster.add", change);
   const uint64_t id = member_id_of(added);
   cluster.members[id] = member;
