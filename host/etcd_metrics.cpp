@@ -19,6 +19,7 @@ struct Alias {
   const char* source;
   const char* peer_label = nullptr;  // there is a sum for each peer, with this label
   const char* store = nullptr;       // only the writes and syncs of this plugin interface count
+  const char* method = nullptr;      // only the calls of this gRPC method count
 };
 
 constexpr Alias kAliases[] = {
@@ -31,6 +32,13 @@ constexpr Alias kAliases[] = {
     {"etcd_debugging_mvcc_current_revision", "kvstore_state_revision"},
     {"etcd_debugging_mvcc_compact_revision", "kvstore_state_compacted_revision"},
     {"etcd_debugging_mvcc_watcher_total", "kvstore_engine_watches_open"},
+    {"etcd_debugging_lease_renewed_total", "kvstore_lease_keepalives_total"},
+    {"etcd_debugging_server_lease_expired_total", "kvstore_leases_ended_total"},
+    {"etcd_mvcc_db_open_read_transactions", "kvstore_engine_readers_open"},
+    {"etcd_mvcc_hash_duration_seconds", "grpc_server_handling_seconds", nullptr, nullptr, "Hash"},
+    {"etcd_mvcc_hash_rev_duration_seconds", "grpc_server_handling_seconds", nullptr, nullptr,
+     "HashKV"},
+    {"etcd_network_active_peers", "kvstore_peer_connected", "Remote"},
     {"etcd_network_peer_sent_bytes_total", "kvstore_peer_sent_bytes_total", "To"},
     {"etcd_network_peer_sent_failures_total", "kvstore_peer_refused_messages_total", "To"},
     {"etcd_network_peer_received_bytes_total", "kvstore_peer_received_bytes_total", "From"},
@@ -44,6 +52,7 @@ std::string_view label_of(const ClientMetric& series, std::string_view name) {
 }
 
 bool is_selected(const Alias& alias, const ClientMetric& series) {
+  if (alias.method != nullptr) return label_of(series, "grpc_method") == alias.method;
   if (alias.store == nullptr) return true;
   const std::string_view call = label_of(series, "call");
   return label_of(series, "interface") == alias.store && (call == "write" || call == "sync");

@@ -50,6 +50,8 @@ struct Counters {
   uint64_t lease_reads = 0;      // reads served under the leader lease
   uint64_t too_stale_reads = 0;  // rejected
   uint64_t forwarded = 0;
+  uint64_t appended_bytes = 0;  // of log entries
+  uint64_t failed_read_indexes = 0;
   uint64_t leader_changes = 0;
   uint64_t snapshots_sent = 0;
   uint64_t snapshots_installed = 0;

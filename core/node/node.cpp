@@ -406,6 +406,8 @@ bool Node::process_output() {
              !out.reads.empty() || !out.proposals.empty() || !out.send_snapshots.empty();
   for (raft::LogWrite& write : out.log_writes) {
     log_.on_appended(write.entries);
+    for (const raft::Entry& entry : write.entries)
+      ctx_.counters().appended_bytes += entry.data.size();
     ctx_.ports().log->write(std::move(write));
   }
   if (!out.log_writes.empty()) count_unapplied_bytes();

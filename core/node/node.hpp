@@ -164,6 +164,7 @@ class Node {
   raft::LogId state_durable() const { return log_.state_durable(); }
   uint64_t free_bytes() const { return reserve_.free_bytes(); }  // UINT64_MAX: unknown
   QuotaUsage quota_usage() const { return status_.quota_usage(); }
+  bool is_installing_snapshot() const { return ctx_.installing(); }
   // Includes the remedy.  Empty if there is a leader.
   std::string why_no_leader() const { return health_.missing_leader().why; }
   bool is_rejected() const { return !discovery_.peers.refusal().empty(); }  // by a peer

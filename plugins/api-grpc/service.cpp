@@ -11,7 +11,8 @@ Service::Service(const api::Setup& setup, const Options& own_options, Router met
       memory_gauge_(host, "kvstore_grpc_memory_bytes", "Memory used by calls and their messages.",
                     setup.name, "", options.max_memory_bytes) {
   if (options.etcd_metrics && !options.monitoring_only)
-    etcd_metrics = &etcd_metrics_.emplace(host, router_, setup.name);
+    etcd_metrics = &etcd_metrics_.emplace(host, router_, setup.name, options);
+  if (options.etcd_metrics) etcd_health = &etcd_health_.emplace(host, setup.name);
 }
 
 void Service::announce(const std::string& address, const net::ServerTls& tls) const {

@@ -39,6 +39,7 @@ class Service final : public Context {
   const Router router_;
   RequestMetrics metrics_;
   std::optional<EtcdMetrics> etcd_metrics_;
+  std::optional<EtcdHealthMetrics> etcd_health_;
   net::Load memory_gauge_;
   std::atomic<uint64_t> reported_memory_bytes_{0};
 };

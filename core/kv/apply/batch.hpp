@@ -8,6 +8,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "kv/apply/activity.hpp"
 #include "kv/apply/empty_ranges.hpp"
 #include "kv/apply/key_observer.hpp"
 #include "kv/limits.hpp"
@@ -106,6 +107,7 @@ class Batch {
   Result<View*> view();
   // Known ranges without user keys in that state.
   EmptyRanges& empty_ranges() { return empty_ranges_; }
+  Activity& activity() { return activity_; }
   // Writes the remaining changes with the mark of the last completed entry.
   Status finish() { return write(); }
 
@@ -133,6 +135,7 @@ class Batch {
   AppliedMark done_;
   std::unique_ptr<View> view_;
   EmptyRanges empty_ranges_;
+  Activity activity_;
   KeyObserver* key_observer_ = nullptr;
 };
 

@@ -38,7 +38,10 @@ Status LeaseRevoker::run(const LeaseEnd& end, CommandResult* result) {
     if (Status s = txns_.run(txn, chunk.slots.data(), result); !s.ok()) return s;
     KVS_ASSERT(result->code == Code::kOk);
   }
-  for (size_t i = 0; i < ended; i++) leases_.remove(ids[i], &batch_.ops());
+  for (size_t i = 0; i < ended; i++) {
+    if (!is_private_lease(ids[i])) ++batch_.activity().leases_ended;
+    leases_.remove(ids[i], &batch_.ops());
+  }
   for (size_t i = ended; i < ids.size(); i++) leases_.mark_ending(ids[i], &batch_.ops());
   result->succeeded = true;
   result->ops = {out};

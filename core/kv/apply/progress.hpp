@@ -3,6 +3,7 @@
 
 #include <cstdint>
 
+#include "kv/apply/activity.hpp"
 #include "kv/records/alarms.hpp"
 #include "kv/types.hpp"
 
@@ -23,6 +24,7 @@ struct Progress {
   uint32_t feature_level = kFeatureLevelMin;  // of the cluster; never decreases
   bool compacted_watchable = false;           // the changes of compacted_revision are kept
   Alarms alarms{};
+  Activity activity{};
 
   // The newest revision whose changes are discarded.
   uint64_t discarded_revision() const { return compacted_revision - (compacted_watchable ? 1 : 0); }

@@ -359,10 +359,12 @@ Status StateMachine::Impl::execute(size_t i, const LogEntry& entry, uint64_t now
     uploads.sweep(sweep->idle_before_ms, &batch.ops());
   } else if (auto* compaction = std::get_if<Compact>(&command)) {
     if (Status s = compact(*compaction, result); !s.ok()) return s;
+    if (!result->ops.empty()) batch.activity().compacted_changes += result->ops[0].count;
   } else if (auto* grant = std::get_if<LeaseGrant>(&command)) {
     const Status allowed = check_growth(alarms);
     result->set_status(allowed.ok() ? leases.grant(*grant, entry.index, sender.user, &batch.ops())
                                     : allowed);
+    if (result->code == Code::kOk) ++batch.activity().leases_granted;
   } else if (auto* alarm = std::get_if<AlarmChange>(&command)) {
     change_alarm(*alarm, result);
   } else if (auto* end = std::get_if<LeaseEnd>(&command)) {
@@ -539,6 +541,7 @@ void StateMachine::publish() {
   progress_.stored_bytes = usage.space.bytes;
   progress_.feature_level = impl_->batch.feature_level();
   progress_.revision = machine.revision;
+  progress_.activity = impl_->batch.activity();
   progress_.alarms = impl_->alarms;
   compacted_revision_.store(progress_.compacted_revision, std::memory_order_release);
   oldest_watchable_.store(machine.oldest_watchable(), std::memory_order_release);

@@ -79,6 +79,7 @@ Status TxnExecutor::run(const Txn& txn, const uint32_t* slots, CommandResult* re
   if (!store_status_.ok()) return store_status_;
   if (done) {
     commit();
+    count_steps();
   } else {
     roll_back();
     result->set_status(txn_status_);
@@ -90,6 +91,17 @@ Status TxnExecutor::run(const Txn& txn, const uint32_t* slots, CommandResult* re
   drop_uploads(txn);
   result->revision = batch_.machine().revision;
   return Status();
+}
+
+void TxnExecutor::count_steps() {
+  Activity& activity = batch_.activity();
+  if (steps_.size() > 1) ++activity.txns;
+  for (const Step& step : steps_) {
+    if (step.op->kind == Op::Kind::kDelete) ++activity.deletes;
+    if (step.op->kind != Op::Kind::kPut) continue;
+    ++activity.puts;
+    activity.put_bytes += step.op->range.key.size() + step.op->value.size() + step.op->upload_bytes;
+  }
 }
 
 void TxnExecutor::drop_uploads(const Txn& txn) {

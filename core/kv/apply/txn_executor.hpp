@@ -119,6 +119,7 @@ class TxnExecutor {
   void release(const Record& record);
 
   void commit();
+  void count_steps();
   void write_change(uint32_t number, Superseded* superseded);
   void roll_back();
 

@@ -19,7 +19,10 @@ class Reads {
   void add(ReadPtr read);
   // Requests one read index for all reads added since the last call.
   void request_index();
-  void on_index(const raft::ReadResult& result) { table_.on_result(result, ctx_.raft().term()); }
+  void on_index(const raft::ReadResult& result) {
+    if (result.code != Code::kOk) ++ctx_.counters().failed_read_indexes;
+    table_.on_result(result, ctx_.raft().term());
+  }
   void on_applied();
   // `no_leader` explains why there is no leader, and is empty if there is one.
   void tick(uint64_t now_ms, const std::string& no_leader) {

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "rpc/etcd_metrics.hpp"
+
 namespace kvstore::grpc::etcd {
 namespace {
 
@@ -88,8 +90,13 @@ void arrange(const pb::RangeRequest& request, pb::RangeResponse* response) {
   for (mvccpb::KeyValue& item : items) item.clear_value();
 }
 
+void count_range(const Call& call) {
+  if (const EtcdMetrics* metrics = call.context().etcd_metrics) metrics->on_range();
+}
+
 void read_range(Call& call, const Reader& reader, const pb::RangeRequest& request,
                 pb::RangeResponse* response) {
+  count_range(call);
   const kvs_op op = to_op(request);
   if (request.count_only())
     return response->set_count(static_cast<int64_t>(reader.count(op.range)));

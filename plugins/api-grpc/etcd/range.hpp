@@ -16,5 +16,7 @@ void arrange(const pb::RangeRequest& request, pb::RangeResponse* response);
 // [work pool] Fills everything but the header.  Ignores request.revision().
 void read_range(Call& call, const Reader& reader, const pb::RangeRequest& request,
                 pb::RangeResponse* response);
+// Counts a range in the metrics.  read_range() does so itself.
+void count_range(const Call& call);
 
 }  // namespace kvstore::grpc::etcd

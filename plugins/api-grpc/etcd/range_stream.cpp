@@ -82,6 +82,7 @@ Task<> range_stream(Call& call, const pb::RangeRequest& request) {
   };
   Task<> first = guard.await(read(call, options, std::ref(fill), ReadCost::kScan));
   co_await first;
+  count_range(call);
   uint64_t newest = revision;
   if (options.revision != 0) newest = co_await local_revision(call);
   while (!is_last) {

@@ -355,7 +355,7 @@ class WritingTxn {
            step.response->response_delete_range().deleted() != 0;
   }
 
-  static void finish(const TxnStep& step, uint64_t revision) {
+  void finish(const TxnStep& step, uint64_t revision) const {
     pb::ResponseOp* out = step.response;
     if (out->has_response_put()) {
       set_inner_header(revision, out->mutable_response_put());
@@ -364,6 +364,7 @@ class WritingTxn {
     } else {
       set_inner_header(revision, out->mutable_response_range());
       if (reads_history(*step.request)) return;
+      count_range(call_);
       arrange(step.request->request_range(), out->mutable_response_range());
     }
   }

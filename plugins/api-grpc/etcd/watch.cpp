@@ -17,6 +17,7 @@
 
 #include "etcd/leader_guard.hpp"
 #include "etcd/protocol.hpp"
+#include "rpc/etcd_metrics.hpp"
 #include "rpc/subscription.hpp"
 #include "services.hpp"
 
@@ -318,6 +319,8 @@ void WatchSession::send(int64_t id, uint64_t revision) {
   set_header(call_, revision, response_->mutable_header());
   call_.release_memory();  // the transport counts the encoded response
   call_.send(*response_);
+  if (const EtcdMetrics* metrics = call_.context().etcd_metrics)
+    metrics->on_events(response_->events_size());
   reset_response();
 }
 

@@ -9,6 +9,7 @@
 #include "etcd/cluster_view.hpp"
 #include "gateway/json.hpp"
 #include "rpc/engine.hpp"
+#include "rpc/etcd_metrics.hpp"
 
 namespace kvstore::grpc::gateway {
 namespace {
@@ -125,6 +126,8 @@ Task<> probe_health(Call& call, std::string_view query, Reply* reply) {
   if (problem.empty() && !has_parameter(query, "exclude=CORRUPT")) problem = found.data_corruption;
   if (problem.empty() && !has_parameter(query, "exclude=NOSPACE")) problem = found.space;
   if (problem.empty()) problem = found.linearizable_read;
+  if (const EtcdHealthMetrics* metrics = call.context().etcd_health)
+    (problem.empty() ? metrics->successes : metrics->failures).add(1);
   reply->status = problem.empty() ? 200 : 503;
   reply->body = problem.empty() ? R"({"health":"true")" : R"({"health":"false")";
   reply->body += R"(,"reason":)" + quote_json(problem) + "}";

@@ -20,6 +20,7 @@ namespace kvstore::grpc {
 using api::Scheduler;
 using net::MemoryCharge;
 
+struct EtcdHealthMetrics;
 class EtcdMetrics;
 class RequestMetrics;
 class Router;
@@ -71,7 +72,8 @@ class Context : public api::Context {
   const Options& options;
   const Router* const router;
   RequestMetrics* const metrics;
-  EtcdMetrics* etcd_metrics = nullptr;  // null: off
+  EtcdMetrics* etcd_metrics = nullptr;             // null: off
+  const EtcdHealthMetrics* etcd_health = nullptr;  // likewise
   api::KeyspaceCache<KeyspaceState> states{keyspaces};
   std::deque<NodeInfo> nodes;  // each belongs to one event loop
 };

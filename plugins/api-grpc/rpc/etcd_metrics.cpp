@@ -19,22 +19,50 @@ std::string method_labels(const Method& method) {
 
 }  // namespace
 
+EtcdHealthMetrics::EtcdHealthMetrics(const sdk::Host& host, std::string_view instance_name)
+    : successes({host, instance_name, KVS_METRIC_COUNTER, "etcd_server_health_success",
+                 "Requests to /health that passed."}),
+      failures({host, instance_name, KVS_METRIC_COUNTER, "etcd_server_health_failures",
+                "Requests to /health that failed."}) {}
+
 EtcdMetrics::EtcdMetrics(const sdk::Host& host, const Router& router,
-                         std::string_view instance_name)
+                         std::string_view instance_name, const Options& options)
     : started_(host, instance_name, KVS_METRIC_COUNTER, "grpc_server_started_total",
                "Calls that have started."),
       handled_(host, instance_name, KVS_METRIC_COUNTER, "grpc_server_handled_total",
                "Calls that have ended."),
       seconds_(host, instance_name, KVS_METRIC_HISTOGRAM, "grpc_server_handling_seconds",
                "Duration of unary calls."),
-      received_(host, instance_name, KVS_METRIC_COUNTER,
-                "etcd_network_client_grpc_received_bytes_total",
-                "Bytes of gRPC messages from clients."),
-      sent_(host, instance_name, KVS_METRIC_COUNTER, "etcd_network_client_grpc_sent_bytes_total",
-            "Bytes of gRPC messages to clients.") {
+      snapshot_seconds_(host, instance_name, KVS_METRIC_HISTOGRAM,
+                        "etcd_disk_backend_snapshot_duration_seconds",
+                        "Duration of snapshot downloads."),
+      received_({host, instance_name, KVS_METRIC_COUNTER,
+                 "etcd_network_client_grpc_received_bytes_total",
+                 "Bytes of gRPC messages from clients."}),
+      sent_({host, instance_name, KVS_METRIC_COUNTER, "etcd_network_client_grpc_sent_bytes_total",
+             "Bytes of gRPC messages to clients."}),
+      ranges_({host, instance_name, KVS_METRIC_COUNTER, "etcd_mvcc_range_total",
+               "Ranges read through etcd's API."}),
+      events_({host, instance_name, KVS_METRIC_COUNTER, "etcd_debugging_mvcc_events_total",
+               "Events sent to watches of etcd's API."}),
+      watch_streams_({host, instance_name, KVS_METRIC_GAUGE,
+                      "etcd_debugging_mvcc_watch_stream_total", "Open calls of Watch."}),
+      watch_(router.find("/etcdserverpb.Watch/Watch")),
+      snapshot_(router.find("/etcdserverpb.Maintenance/Snapshot")) {
+  const auto show_version = [&](const std::string& label, const std::string& version) {
+    const net::Family family(host, instance_name, KVS_METRIC_GAUGE, "etcd_" + label,
+                             "The label has the emulated version of etcd.");
+    family.set(family.create("," + sdk::metric_label(label, version)), 1);
+  };
+  const std::string storage = options.storage_version();
+  show_version("server_version", options.emulated_version);
+  show_version("cluster_version", storage.substr(0, storage.rfind('.')));
+  snapshot_seconds_.create("");
   for (const auto& [path, method] : router.methods()) {
     MethodSeries& series = series_[&method];
     series.labels = method_labels(method);
+    // The host derives etcd_mvcc_hash_* from these.
+    if (path.starts_with("/etcdserverpb.Maintenance/Hash")) seconds_.create(series.labels);
     // The dashboard has these, also for an idle cluster.
     if (path.starts_with("/etcdserverpb.") && (method.streams_requests || path.ends_with("/Range")))
       started_series(&series);
@@ -56,11 +84,15 @@ uint64_t EtcdMetrics::handled_series(MethodSeries* series, Code code) const {
 }
 
 void EtcdMetrics::on_started(const Method& method) {
+  if (&method == watch_) watch_streams_.add(1);
   const auto found = series_.find(&method);
   if (found != series_.end()) started_.add(started_series(&found->second), 1);
 }
 
 void EtcdMetrics::on_handled(const Method& method, Code code, uint64_t elapsed_ns) {
+  if (&method == watch_) watch_streams_.add(-1);
+  if (&method == snapshot_ && code == Code::kOk)
+    snapshot_seconds_.observe_ns(snapshot_seconds_.create(""), elapsed_ns);
   const auto found = series_.find(&method);
   if (found == series_.end()) return;
   MethodSeries& series = found->second;
