@@ -141,7 +141,8 @@ struct Config {
   bool bootstrap = false;
   std::vector<std::string> peers;
   std::vector<std::string> initial_members;  // "name=host:port"
-  std::string plugin_dir;                    // never empty after finish()
+  std::string initial_cluster_token;
+  std::string plugin_dir;  // never empty after finish()
   bool set_etcd_data_aside = false;
   bool hold_feature_level = false;
   bool checked = false;

@@ -119,6 +119,7 @@ void top_fields(Visit&& visit, Top& c) {
   visit("bootstrap", c.bootstrap);
   visit("peers", c.peers);
   visit("initial_members", c.initial_members);
+  visit("initial_cluster_token", c.initial_cluster_token);
   visit("plugin_dir", c.plugin_dir);
   visit("set_etcd_data_aside", c.set_etcd_data_aside);
   visit("hold_feature_level", c.hold_feature_level);

@@ -23,6 +23,7 @@ struct Options {
   std::vector<std::string> peers;  // addresses to ask for admission
   bool bootstrap = false;          // see Bootstrap
   std::vector<ListedNode> initial_members;
+  std::string cluster_token;  // must be equal on all of them
   // Set if the data directory holds a backup.  The node then creates no empty cluster.  It calls
   // this once instead, with the first configuration, and expects to be restarted.  May block.
   std::function<Status(const raft::Configuration&)> restore_cluster;

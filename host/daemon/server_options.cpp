@@ -213,6 +213,7 @@ Result<ServerOptions> make_server_options(const Config& config, Loader* loader, 
   out.node.zone = zone_of(config);
   out.node.peers = config.peers;
   out.node.bootstrap = config.bootstrap;
+  out.node.cluster_token = config.initial_cluster_token;
   out.node.hold_feature_level = config.hold_feature_level;
   for (const std::string& listed : config.initial_members) {
     const size_t equals = listed.find('=');

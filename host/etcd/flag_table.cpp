@@ -29,6 +29,7 @@ constexpr FlagGroup kFlagGroups[] = {
     {kUsed, "listen-metrics-urls", "URLs that serve only the probes and /metrics"},
     {kUsed, "initial-cluster", "NAME=URL,... of all members; only the first start needs it"},
     {kUsed, "initial-cluster-state", "new, or existing after 'etcdctl member add'"},
+    {kUsed, "initial-cluster-token", "Must be equal on all members of a new cluster"},
     {kUsed, "strict-reconfig-check?",
      "Change members only after 5 s with a stable quorum (default true)"},
     {kUsed, "heartbeat-interval", "Milliseconds between heartbeats (default 100)"},
@@ -89,7 +90,6 @@ constexpr FlagGroup kFlagGroups[] = {
      "txn-mode-write-with-shared-buffer?",
      "kvstore has other storage engines"},
     {kIgnored, "unsafe-no-fsync?=false", "kvstore always syncs its log"},
-    {kIgnored, "initial-cluster-token=etcd-cluster", "each cluster gets a random id"},
     {kIgnored,
      "pre-vote?=true enable-grpc-gateway?=true socket-reuse-address?=true "
      "peer-skip-client-san-verification?=true",

@@ -292,6 +292,8 @@ void translate_peers(const std::string& name, bool is_restart, Translation* t) {
     t->set("initial-cluster", "bootstrap", true);
   } else {
     t->set("initial-cluster", "initial_members", all);
+    if (t->text("initial-cluster-token") != "etcd-cluster")  // etcd's default
+      t->copy("initial-cluster-token", "initial_cluster_token");
   }
 }
 

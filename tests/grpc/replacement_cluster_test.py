@@ -86,3 +86,17 @@ def test_no_member_is_added_while_one_of_three_is_down():
         for is_learner in True, False:
             with fails("UNAVAILABLE", "etcdserver: unhealthy cluster"):
                 cluster.MemberAdd(**new, isLearner=is_learner)
+
+
+def test_a_new_cluster_needs_equal_tokens():
+    with members(2, {"initial-cluster-token": "one"}) as nodes:
+        first, second = nodes
+        second.flags["initial-cluster-token"] = "two"
+        for node in nodes:
+            node.start()
+        wait_for("the explanation", lambda: "another initial cluster token" in first.log())
+        for token in "one", "no longer matters":
+            second.stop()
+            second.flags["initial-cluster-token"] = token
+            start(second)
+            second.kv.Put(key=b"k")

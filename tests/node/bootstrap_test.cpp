@@ -141,13 +141,15 @@ TEST_CASE_FIXTURE(Fixture, "every obstacle is reported") {
   SUBCASE("another list") {
     at("h2:1").handshake.initial_members ^= 1;
     CHECK(obstacle() ==
-          "n2 at h2:1 has different initial_members, or lists them in a different order");
+          "n2 at h2:1 has different initial_members, or lists them in a different order, or has "
+          "another initial cluster token");
   }
   SUBCASE("an older version, which does not say whether it has data") {
     at("h2:1").handshake.empty = false;
     at("h2:1").handshake.initial_members = 0;
     CHECK(obstacle() ==
-          "n2 at h2:1 has different initial_members, or lists them in a different order");
+          "n2 at h2:1 has different initial_members, or lists them in a different order, or has "
+          "another initial cluster token");
   }
   SUBCASE("another name") {
     at("h2:1").handshake.name = "n9";

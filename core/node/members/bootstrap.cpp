@@ -8,10 +8,10 @@
 namespace kvstore::node {
 namespace {
 
-uint64_t hash_of(const std::vector<ListedNode>& list) {
+uint64_t hash_of(const std::vector<ListedNode>& list, const std::string& token) {
   std::string text;
   for (const ListedNode& node : list) text += node.name + '=' + node.address + '\n';
-  return text.empty() ? 0 : provisional_id(text).value;
+  return text.empty() ? 0 : provisional_id(text + token).value;
 }
 
 // Values that a node with `bootstrap` sends in its handshake instead of a list hash. They say
@@ -27,8 +27,9 @@ uint64_t with_backup(uint64_t list_hash) {
 
 Bootstrap::Bootstrap(const std::string& name, bool alone,
                      const std::vector<ListedNode>& initial_members,
-                     const std::vector<std::string>& peers, bool has_backup)
-    : list_hash_(hash_of(initial_members)), has_backup_(has_backup) {
+                     const std::vector<std::string>& peers, bool has_backup,
+                     const std::string& token)
+    : list_hash_(hash_of(initial_members, token)), has_backup_(has_backup) {
   if (alone) {
     role_ = Role::kCreatesAlone;
     list_hash_ = peers.empty() ? kAtOnce : kAfterPeers;
@@ -96,7 +97,8 @@ std::string Bootstrap::problem_of(const Identity& self, bool is_peer, const Cont
              "with the wrong one, and restore again";
     }
   } else if (handshake.initial_members != list_hash_) {
-    return "has different initial_members, or lists them in a different order";
+    return "has different initial_members, or lists them in a different order, or has another "
+           "initial cluster token";
   }
   return handshake.empty ? "" : "already has data";
 }

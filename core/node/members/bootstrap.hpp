@@ -2,7 +2,7 @@
 //
 // With `initial_members`, every node gets the same list. The first node in the list creates the
 // cluster, with all listed nodes as voters. It does so only when:
-// * all other listed nodes respond, have no data and have the same list,
+// * all other listed nodes respond, have no data and have the same list and token,
 // * it has a backup to restore if any of them has one, and
 // * all nodes in `peers` respond and do not belong to a cluster.
 // A new cluster is therefore never created next to surviving data or next to a peer's cluster.
@@ -54,7 +54,8 @@ class Bootstrap {
   static constexpr uint64_t kCallMs = 5'000;
 
   Bootstrap(const std::string& name, bool alone, const std::vector<ListedNode>& initial_members,
-            const std::vector<std::string>& peers, bool has_backup = false);
+            const std::vector<std::string>& peers, bool has_backup = false,
+            const std::string& token = "");
 
   // Returns false if this node can only join an existing cluster.
   bool takes_part() const { return role_ != Role::kJoins; }

@@ -24,7 +24,8 @@ Formation::Formation(Context& ctx, const PeerDirectory& peers, Dialer& dialer, V
       new_cluster_(new_cluster),
       on_fatal_(std::move(on_fatal)),
       bootstrap_(ctx.identity().name, ctx.options().bootstrap, ctx.options().initial_members,
-                 ctx.options().peers, ctx.options().restore_cluster != nullptr) {
+                 ctx.options().peers, ctx.options().restore_cluster != nullptr,
+                 ctx.options().cluster_token) {
   ctx_.mutable_identity().initial_members = bootstrap_.list_hash();
   ctx_.mutable_identity().backup = ctx_.options().backup;
 }
