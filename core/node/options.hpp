@@ -33,6 +33,8 @@ struct Options {
   std::function<std::string()> certificate_problem;
   // Returns true while the engine refuses clients because this node has never been up to date.
   std::function<bool()> awaits_first_catch_up = [] { return false; };
+  // Returns true until all APIs of the process accept connections.
+  std::function<bool()> is_starting = [] { return false; };
   bool has_client_certificates = false;  // with which users can log in
   // The highest feature level that this node supports.  Tests lower it to run an older version.
   uint32_t feature_level_max = wire::kVersionMax;

@@ -32,7 +32,9 @@ constexpr uint64_t kReplayWaitMs = 5'000;
 }  // namespace
 
 struct Server::Impl {
-  explicit Impl(ServerOptions o) : options(std::move(o)) {}
+  explicit Impl(ServerOptions o) : options(std::move(o)) {
+    options.node.is_starting = [this] { return !are_apis_started; };
+  }
 
   Status start();
   Status start_parts();
@@ -70,6 +72,7 @@ struct Server::Impl {
   std::optional<RestoreFile> restore;            // the file to create a new cluster from
   std::optional<ServerOptions> restart_options;  // set while a restore is deferred
   KeyringFile keys;
+  std::atomic<bool> are_apis_started{false};
   std::atomic<bool> failed{false};
   std::atomic<bool> damaged{false};
   std::atomic<bool> removed{false};
@@ -364,6 +367,7 @@ Status Server::Impl::start_apis() {
     api_addresses.emplace_back(use.name, advertise);
   }
   replica.post([addresses = api_addresses](Node& node) { node.set_api_addresses(addresses); });
+  are_apis_started = true;
   return Status();
 }
 

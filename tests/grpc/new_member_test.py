@@ -5,11 +5,12 @@ Method: real servers.  Requests have timeouts beyond that of the test, so one th
 import contextlib
 import json
 import shutil
+import socket
 import threading
 
 import grpc
 
-from harness import Cluster, Stream, equal, fails, prefix, wait_for
+from harness import Cluster, Stream, equal, fails, free_port, prefix, wait_for
 from harness.relay import Relay
 from native_test import SERVICE, failure
 from replacement import get, members, start
@@ -118,3 +119,18 @@ def test_the_first_request_waits_for_a_new_cluster():
                 nodes[0].maintenance.Status()  # outlasts the wait of a node that is joining
             nodes[1].start()
             equal(connection.getresponse().status, 200)
+
+
+def test_a_ready_node_listens_on_all_ports():
+    """strace makes each listener slow to start."""
+    with Cluster(0, options={"max_connections": 1000}) as cluster:
+        node, last_port = cluster.make_node("--bootstrap"), free_port()
+        node.settings["apis"] = [{"name": f"api{port}", "plugin": "api-http", "listen": f"127.0.0.1:{port}"}
+                                 for port in (node.http_port, node.grpc_port, last_port)]
+        command = ["strace", "-D", "-o/dev/null", "-etrace=listen", "-einject=listen:delay_enter=500ms",
+                   *node.command()]
+        node.command = lambda: command
+        node.start()
+        node.wait_ready()
+        socket.create_connection(("127.0.0.1", last_port)).close()
+        node.kill()  # LeakSanitizer does not work under strace

@@ -82,7 +82,9 @@ void Health::check(ControlPtr control) const {
   const bool is_behind = has_leader && !ctx_.is_host_only() &&
                          (!reads_.has_caught_up() || ctx_.options().awaits_first_catch_up());
   report("catchup", is_behind ? "this node has started, and is catching up with the leader" : "");
-  report("serving", ctx_.draining() ? "shutting down" : "");
+  report("serving", ctx_.draining()                ? "shutting down"
+                    : ctx_.options().is_starting() ? "starting its APIs"
+                                                   : "");
 
   bool ok = true;
   bool degraded = false;
