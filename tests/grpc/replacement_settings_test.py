@@ -1,0 +1,53 @@
+"""Goal: a setting that etcd 3.7 accepts starts kvstore-etcd, and has the same meaning.
+
+Method: kvstore-etcd prints its configuration and its warnings.  Real clusters check the addresses
+and names of members.
+"""
+from harness import equal
+from replacement import config, run
+
+PROGRESS = "--watch-progress-notify-interval"
+RETENTION = "--auto-compaction-retention"
+REVISIONS = f"--auto-compaction-mode=revision {RETENTION}"
+
+
+def messages(*arguments, code=0, **variables):
+    return run("--check-config", *arguments, code=code, **variables)[1]
+
+
+def test_values_have_the_syntax_of_go():
+    ops, quota = "--max-txn-ops", "--quota-backend-bytes"
+    for flags, plain in [
+            (f"--log-level=INFO {ops}=1_000 {quota}=+5 {PROGRESS}=+.5s {RETENTION}=+010",
+             f"--log-level=info {ops}=1000 {quota}=5 {PROGRESS}=500ms {RETENTION}=10h"),
+            (f"--log-level=Warning {ops}=0X_ff {quota}=-0x1 {PROGRESS}=1.s1m {RETENTION}=1d",
+             f"--log-level=warn {ops}=255 {quota}=-1 {PROGRESS}=61s {RETENTION}=24"),
+            (f"--log-level=dpanic {ops}=0b11 {quota}=0o17 {PROGRESS}=-1s {REVISIONS}=+010",
+             f"--log-level=error {ops}=3 {quota}=15 {REVISIONS}=10"),
+            (f"{ops}=0100 {quota}=0900 {PROGRESS}=100000us1000µs1000000ns {REVISIONS}=1ms",
+             f"{ops}=64 {quota}=900 {PROGRESS}=102ms {REVISIONS}=1000000"),
+            ("--log-outputs=file:///a.log --cors=HTTP://a:1 --auth-token=jwt,priv-key=k,ttl=",
+             "--log-outputs=/a.log --cors=http://a:1")]:
+        equal((flags, config(*flags.split())), (flags, config(*plain.split())))
+    for argument in ["--max-txn-ops=1.000", "--max-txn-ops=-1", "--max-txn-ops=0x", f"{PROGRESS}=.s",
+                     f"--max-txn-ops={2**64}", f"{RETENTION}=-1h", f"{RETENTION}=1M", "--log-level=loud"]:
+        assert argument.split("=")[0] in messages(argument, code=2)
+
+
+def test_a_value_out_of_range_is_fitted():
+    for arguments, section, key, value in [
+            ("--heartbeat-interval=1", "raft", "heartbeat_ms", 10),
+            ("--heartbeat-interval=1 --election-timeout=5", "raft", "election_timeout_ms", 50),
+            (f"--snapshot-catchup-entries={2**64 - 1}", "raft", "trailing_entries", 10**8),
+            (f"--quota-backend-bytes={2**63 - 1}", "limits", "quota_bytes", 2**50),
+            ("--auth-token=jwt,priv-key=k,ttl=1ms", "auth", "session_ms", 1000),
+            (f"{RETENTION}=2000000", "history", "keep", "until_compacted"),
+            (f"{REVISIONS}=5m", "history", "keep", "until_compacted")]:
+        words = arguments.split()
+        equal((arguments, config(*words)[section][key]), (arguments, value))
+        assert words[-1].split("=")[0] + " is out of" in messages(*words)
+    for seconds in (31536000, 2**61):
+        assert config(f"--auth-token-ttl={seconds}")["auth"]["session_ms"] >= 30 * 86400_000
+    history = config(f"{RETENTION}=87600")["history"]
+    assert history["keep"] == "until_compacted" or history["keep_ms"] == 87600 * 3600_000
+    equal(config("--host-whitelist=::1,a.test:1"), config("--host-whitelist=localhost"))
