@@ -12,7 +12,8 @@ using enum Treatment;
 
 struct FlagGroup {
   Treatment treatment;
-  std::string_view flags;  // each is NAME, then "?" if it is boolean, then optionally =NEUTRAL
+  // Each is NAME, then "?" for a boolean or "#" for a number, then optionally =NEUTRAL.
+  std::string_view flags;
   std::string_view note;
 };
 
@@ -32,17 +33,17 @@ constexpr FlagGroup kFlagGroups[] = {
     {kUsed, "initial-cluster-token", "Must be equal on all members of a new cluster"},
     {kUsed, "strict-reconfig-check?",
      "Change members only after 5 s with a stable quorum (default true)"},
-    {kUsed, "heartbeat-interval", "Milliseconds between heartbeats (default 100)"},
-    {kUsed, "election-timeout", "Milliseconds without a leader before an election (default 1000)"},
-    {kUsed, "quota-backend-bytes",
+    {kUsed, "heartbeat-interval#", "Milliseconds between heartbeats (default 100)"},
+    {kUsed, "election-timeout#", "Milliseconds without a leader before an election (default 1000)"},
+    {kUsed, "quota-backend-bytes#",
      "Size of the data and its history that raises the alarm NOSPACE (default 2 GiB; -1: none)"},
     {kUsed, "auto-compaction-mode", "periodic or revision"},
     {kUsed, "auto-compaction-retention",
      "Hours, a duration such as 30m, or revisions to keep (default 0: all)"},
-    {kUsed, "max-txn-ops", "Maximum operations in a transaction (default 128)"},
-    {kUsed, "max-request-bytes", "Maximum size of a request (default 1572864)"},
-    {kUsed, "max-concurrent-streams", "Maximum calls on one connection (default 32768)"},
-    {kUsed, "snapshot-catchup-entries",
+    {kUsed, "max-txn-ops#", "Maximum operations in a transaction (default 128)"},
+    {kUsed, "max-request-bytes#", "Maximum size of a request (default 1572864)"},
+    {kUsed, "max-concurrent-streams#", "Maximum calls on one connection (default 32768)"},
+    {kUsed, "snapshot-catchup-entries#",
      "Log entries that are kept for slow members (default 10000)"},
     {kUsed, "watch-progress-notify-interval", "Time between progress notifications (default 5s)"},
     {kUsed, "cert-file", "Certificate for client connections"},
@@ -66,7 +67,7 @@ constexpr FlagGroup kFlagGroups[] = {
     {kUsed, "cors", "Origins of web pages that may use the JSON gateway (default none)"},
     {kUsed, "host-whitelist", "Host names that clients of the JSON gateway may use"},
     {kUsed, "auth-token", "simple, or jwt, of which only ttl= is used"},
-    {kUsed, "auth-token-ttl", "Seconds after which an unused token expires (default 3600)"},
+    {kUsed, "auth-token-ttl#", "Seconds after which an unused token expires (default 3600)"},
     {kUsed, "log-level", "debug, info, warn, error, panic or fatal"},
     {kUsed, "debug?", "The same as --log-level=debug"},
     {kUsed, "log-outputs", "stderr, or a file"},
@@ -152,9 +153,9 @@ std::vector<FlagSpec> expand_groups() {
       const std::string_view word = rest.substr(0, rest.find(' '));
       rest.remove_prefix(std::min(rest.size(), word.size() + 1));
       const size_t equals = word.find('=');
-      all.push_back({word.substr(0, word.find_first_of("?=")),
-                     word.find('?') != std::string_view::npos, group.treatment, group.note,
-                     equals == std::string_view::npos ? "" : word.substr(equals + 1)});
+      all.push_back({word.substr(0, word.find_first_of("?#=")),
+                     word.find('?') != std::string_view::npos, word.ends_with('#'), group.treatment,
+                     group.note, equals == std::string_view::npos ? "" : word.substr(equals + 1)});
     }
   }
   return all;

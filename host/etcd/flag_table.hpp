@@ -18,6 +18,7 @@ enum class Treatment : uint8_t {
 struct FlagSpec {
   std::string_view name;  // without dashes
   bool is_boolean;
+  bool is_number;  // set only for used flags
   Treatment treatment;
   // The meaning of a used flag, why it has no effect, or what to do instead.
   std::string_view note;

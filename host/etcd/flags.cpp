@@ -1,17 +1,20 @@
 #include "host/etcd/flags.hpp"
 
 #include <algorithm>
+#include <cmath>
 
 #include <kvstore/sdk/text/ascii.hpp>
 #include <kvstore/sdk/text/utf8.hpp>
 
 #include <boost/algorithm/string/case_conv.hpp>
+#include <boost/algorithm/string/replace.hpp>
 #include <fmt/format.h>
 #include <yaml-cpp/yaml.h>
 
 #include "host/config.hpp"
 #include "host/config_checks.hpp"
 #include "host/etcd/flag_table.hpp"
+#include "host/etcd/go_syntax.hpp"
 #include "host/lost_settings.hpp"
 #include "host/spelling.hpp"
 
@@ -102,6 +105,19 @@ Status read_variables(const char* const* variables, Flags* out) {
   return {};
 }
 
+// Returns a whole number in the syntax of a flag.  Helm, for one, writes large numbers as floats.
+std::string number_text(const YAML::Node& value) {
+  std::string text = value.Scalar();
+  if (value.Tag() == "!") {  // in quotes, and so not octal
+    const auto decimal = sdk::parse_number<uint64_t>(text);
+    return decimal ? fmt::to_string(*decimal) : text;
+  }
+  if (parse_go_integer(text)) return text;
+  std::erase(text, '_');
+  const auto real = sdk::parse_number<double>(text.substr(text.starts_with('+') ? 1 : 0));
+  return real && *real == std::trunc(*real) ? fmt::format("{:.0f}", *real) : value.Scalar();
+}
+
 // Returns a value of the file as it would be written on the command line.
 std::string text_of(const FlagSpec& flag, const YAML::Node& value) {
   if (value.IsSequence())
@@ -109,19 +125,59 @@ std::string text_of(const FlagSpec& flag, const YAML::Node& value) {
   bool is_on = false;
   if (flag.is_boolean && YAML::convert<bool>::decode(value, is_on)) return is_on ? "true" : "false";
   auto text = value.as<std::string>();
-  const auto nanoseconds = sdk::parse_number<uint64_t>(text);
-  if (flag.name == "watch-progress-notify-interval" && nanoseconds)
-    return fmt::format("{}ms", *nanoseconds / 1'000'000);
-  return text;
+  if (flag.name == "proxy" && text == "false") return "off";  // the same in YAML 1.1
+  if (flag.name == "watch-progress-notify-interval") {
+    if (const auto ns = parse_go_integer(number_text(value)))
+      return fmt::format("{}ms", ns->is_negative ? 0 : ns->magnitude / 1'000'000);
+  }
+  return flag.is_number ? number_text(value) : text;
 }
 
 bool is_blank(const YAML::Node& value) {
   return value.size() == 0 && value.Scalar().empty();
 }
 
-bool has_only_blanks(const YAML::Node& section) {
-  return section.IsMap() && std::all_of(section.begin(), section.end(),
-                                        [](const auto& entry) { return is_blank(entry.second); });
+// Sorted by key, which is the order in which etcd applies "Name" and "name".
+using Entries = std::multimap<std::string, YAML::Node>;
+
+// Resolves the merge keys of a map.  As in etcd, "<<" also replaces the keys above it.
+Entries entries_of(const YAML::Node& map, int* merges_left) {
+  Entries own, merged;
+  for (const auto& entry : map) {
+    const auto key = entry.first.as<std::string>();
+    if (key != "<<" || is_blank(entry.second)) {
+      merged.erase(key);
+      own.emplace(key, entry.second);
+      continue;
+    }
+    using Nodes = std::vector<YAML::Node>;
+    const Nodes bases = entry.second.IsSequence() ? entry.second.as<Nodes>() : Nodes{entry.second};
+    for (size_t i = bases.size(); i-- > 0;) {
+      if (!bases[i].IsMap()) throw YAML::Exception(entry.first.Mark(), "<< can merge only maps");
+      if (--*merges_left < 0)
+        throw YAML::Exception(entry.first.Mark(), "too many merges, or a cycle of them");
+      for (const auto& [name, value] : entries_of(bases[i], merges_left)) {
+        own.erase(name);
+        merged.erase(name);
+        merged.emplace(name, value);
+      }
+    }
+  }
+  own.merge(merged);
+  return own;
+}
+
+Entries entries_of(const YAML::Node& map) {
+  constexpr int kMergesMax = 100;
+  int merges_left = kMergesMax;
+  return entries_of(map, &merges_left);
+}
+
+bool enables_discovery(const YAML::Node& section) {
+  return !section.IsMap() || std::ranges::any_of(entries_of(section), [](const auto& entry) {
+    const std::string key = to_lower_copy(entry.first);
+    return (key == "token" || key == "endpoints") && !is_blank(entry.second);
+  });
 }
 
 bool is_security_key(std::string_view name) {
@@ -136,8 +192,7 @@ bool is_security_key(std::string_view name) {
 // `role` is "client" or "peer" within the sections for TLS, and otherwise empty.
 Status read_entry(const std::string& source, const std::string& role, std::string name,
                   const YAML::Node& value, Flags* out) {
-  if (is_blank(value) || (name == "discovery-config" && has_only_blanks(value))) return {};
-  if (name == "<<") return bad(source, "merge keys are not supported; write the keys out");
+  if (is_blank(value) || (name == "discovery-config" && !enables_discovery(value))) return {};
   if (name == "discovery-config")
     return bad(source, "is not supported: list the members in initial-cluster");
   if (!role.empty() && !is_security_key(name))
@@ -156,26 +211,39 @@ Status read_entry(const std::string& source, const std::string& role, std::strin
   }
   const std::string text = text_of(*flag, value);
   if (text.empty()) return bad(source, "has an empty element; correct or remove it");
-  if (out->values.contains(flag->name)) return bad(source, "is set twice; remove one of them");
+  if (out->values.contains(flag->name)) {
+    const bool is_old_name = name != flag->name;
+    out->warnings.push_back(fmt::format("{} is set twice; using {:?}", source,
+                                        is_old_name ? out->values[flag->name].text : text));
+    if (is_old_name) return {};
+    out->values.erase(flag->name);
+  }
   return store(*flag, source, text, out);
 }
 
 Status read_document(const std::string& path, const YAML::Node& document, Flags* out) {
   if (!document.IsMap() && !document.IsNull())
     return bad(path, "must have lines such as 'name: node1'");
-  for (const auto& entry : document) {
-    const auto key = to_lower_copy(entry.first.as<std::string>());  // etcd ignores the case
-    const std::string source = fmt::format("{}: {}", path, key);
-    if (key != "client-transport-security" && key != "peer-transport-security") {
-      if (Status s = read_entry(source, "", key, entry.second, out); !s.ok()) return s;
-      continue;
+  Entries sections;  // are read last, because etcd takes the settings for TLS only from them
+  for (const auto& [spelling, value] : entries_of(document)) {
+    const std::string key = to_lower_copy(spelling);  // etcd ignores the case
+    if (key == "client-transport-security" || key == "peer-transport-security") {
+      sections.emplace(key, value);
+    } else if (Status s = read_entry(fmt::format("{}: {}", path, key), "", key, value, out);
+               !s.ok()) {
+      return s;
     }
-    if (!entry.second.IsMap() && !entry.second.IsNull())
+  }
+  for (const auto& [key, section] : sections) {
+    const std::string source = fmt::format("{}: {}", path, key);
+    if (!section.IsMap() && !section.IsNull())
       return bad(source, "must be a section with keys such as cert-file");
-    for (const auto& inner : entry.second) {
-      const auto name = to_lower_copy(inner.first.as<std::string>());
+    if (sections.count(key) > 1)
+      out->warnings.push_back(source + " is set twice; unlike etcd, kvstore combines the sections");
+    for (const auto& [spelling, value] : entries_of(section)) {
+      const std::string name = to_lower_copy(spelling);
       Status s = read_entry(fmt::format("{}.{}", source, name), key.substr(0, key.find('-')), name,
-                            inner.second, out);
+                            value, out);
       if (!s.ok()) return s;
     }
   }
@@ -187,8 +255,13 @@ Status read_config_file(Flags* out) {
   const FlagValue file = out->values.extract("config-file").mapped();
   for (const auto& [name, value] : std::exchange(out->values, {}))
     out->warnings.push_back(value.source + " has no effect beside " + file.source);
-  const Result<std::string> text = read_config_text(file.text);
+  Result<std::string> text = read_config_text(file.text);
   if (!text) return bad(file.source, text.status().message());
+  // yaml-cpp 0.7 does not take a CR alone for the end of a line.  A text with NUL is UTF-16.
+  if (text->find('\0') == std::string::npos) {
+    boost::algorithm::replace_all(*text, "\r\n", "\n");
+    std::ranges::replace(*text, '\r', '\n');
+  }
   try {
     return read_document(file.text, YAML::Load(*text), out);
   } catch (const YAML::BadConversion& error) {

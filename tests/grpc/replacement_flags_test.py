@@ -84,8 +84,7 @@ def test_a_yaml_file_replaces_the_flags():
         equal([found["tls"][key] for key in ("api_cert_file", "certificate_users", "client_names")],
               ["c", True, ["CN=a", "CN=b"]])
         for text, problem in [("name: [", "invalid YAML"), ("ETCD_NAME=a", "must have lines"),
-                              ("name: a\nname: b", "twice"), ("name: {a: b}", "line 1"),
-                              ("<<: {name: a}", "merge"), ("discovery-config: {token: a}", "not supported"),
+                              ("name: {a: b}", "line 1"), ("discovery-config: {token: a}", "not supported"),
                               ("data-dir: {{ dir }}", "line 1"),
                               ("client-transport-security: {allowed-cn: {a, b}}", "line 1"),
                               ("client-transport-security: {allowed-cn: ['']}", "empty"),

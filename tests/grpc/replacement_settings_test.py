@@ -3,6 +3,9 @@
 Method: kvstore-etcd prints its configuration and its warnings.  Real clusters check the addresses
 and names of members.
 """
+import contextlib
+import tempfile
+
 from harness import equal
 from replacement import config, run
 
@@ -13,6 +16,15 @@ REVISIONS = f"--auto-compaction-mode=revision {RETENTION}"
 
 def messages(*arguments, code=0, **variables):
     return run("--check-config", *arguments, code=code, **variables)[1]
+
+
+@contextlib.contextmanager
+def yaml(text, encoding="utf-8"):
+    """Yields the flag that reads `text` as the configuration file."""
+    with tempfile.NamedTemporaryFile() as file:
+        file.write(text.encode(encoding))
+        file.flush()
+        yield f"--config-file={file.name}"
 
 
 def test_values_have_the_syntax_of_go():
@@ -51,3 +63,34 @@ def test_a_value_out_of_range_is_fitted():
     history = config(f"{RETENTION}=87600")["history"]
     assert history["keep"] == "until_compacted" or history["keep_ms"] == 87600 * 3600_000
     equal(config("--host-whitelist=::1,a.test:1"), config("--host-whitelist=localhost"))
+
+
+def test_a_file_is_read_as_in_etcd():
+    https = "listen-client-urls: https://localhost:1\n"
+    tls = "--listen-client-urls=https://localhost:1 --cert-file=c --key-file=k"
+    for text, flags in [
+            ("quota-backend-bytes: 8.589934592e+09", "--quota-backend-bytes=8589934592"),
+            ("quota-backend-bytes: -1.0\nname: 1e3", "--quota-backend-bytes=-1 --name=1e3"),
+            ("max-txn-ops: +1_000.", "--max-txn-ops=1000"), ("max-txn-ops: 0100", "--max-txn-ops=64"),
+            ("max-txn-ops: '0100'", "--max-txn-ops=100"), (f"{PROGRESS[2:]}: 2e9", f"{PROGRESS}=2s"),
+            (f"{PROGRESS[2:]}: 2_000_000_000\nexperimental{PROGRESS[1:]}: 1s", f"{PROGRESS}=2s"),
+            ("name: a\nname: b\nName: c", "--name=b"), ("---\nname: a\n...\n---\nname: b", "--name=a"),
+            ("x: &x {name: a, data-dir: d}\n<<: *x\nname: b", "--name=b --data-dir=d"),
+            ("name: c\n<<: [{name: a}, {name: b}]", "--name=a"),
+            ("proxy: false\ndiscovery-config: {dial-timeout: 2000000000}", ""),
+            (https + "key-file: x\nclient-transport-security: {cert-file: c, key-file: k}", tls),
+            (https + "peer-transport-security: &p {cert-file: c, key-file: k, trusted-ca-file: ca}\n"
+             "client-transport-security: {<<: *p, trusted-ca-file: ''}", tls)]:
+        with yaml(text) as file:
+            equal((text, config(file)), (text, config(*flags.split())))
+    for text, problem, code in [("name: a\nname: b", "twice", 0), ("max-txn-ops: 1.5", "whole", 2),
+                                ("<<: a", "merge", 2), ("&a {<<: [*a, *a]}", "merge", 2),
+                                ("discovery-config: {<<: {Token: a}}", "not supported", 2)]:
+        with yaml(text) as file:
+            assert problem in messages(file, code=code)
+
+
+def test_a_file_may_come_from_any_editor():
+    for end, encoding in [("\r\n", "utf-8-sig"), ("\r\n", "utf-16"), ("\r", "utf-8")]:
+        with yaml(end.join(["# etcd", "name: a", "data-dir: d", ""]), encoding) as file:
+            equal(config(file), config("--name=a", "--data-dir=d"))
