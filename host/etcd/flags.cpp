@@ -44,10 +44,20 @@ Status store(const FlagSpec& flag, const std::string& source, std::string text, 
   return {};
 }
 
+// etcd still accepts these flags, with or without =VALUE, but does not list them.
+bool is_obsolete(std::string_view name) {
+  constexpr std::string_view kNames =
+      " cluster-active-size cluster-remove-delay cluster-sync-interval config force "
+      "max-result-buffer max-retry-attempts peer-heartbeat-interval peer-election-timeout "
+      "retry-interval snapshot v vv test.coverprofile test.outputdir ";
+  return kNames.find(fmt::format(" {} ", name)) != std::string_view::npos;
+}
+
 // Accepts -flag and --flag, with =VALUE or, unless it is boolean, with the next argument.
 Status read_arguments(const std::vector<std::string>& arguments, Flags* out) {
   for (size_t i = 1; i < arguments.size(); ++i) {
     const std::string& argument = arguments[i];
+    if (argument == "--" && i + 1 == arguments.size()) break;
     if (argument == "gateway" || argument == "grpc-proxy")
       return invalid("kvstore has no " + argument + "; run etcd's in front of it");
     if (!argument.starts_with('-'))
@@ -55,6 +65,10 @@ Status read_arguments(const std::vector<std::string>& arguments, Flags* out) {
           fmt::format("{:?} is not a flag; a boolean takes its value as --FLAG=false", argument));
     const size_t begin = argument.starts_with("--") ? 2 : 1, equals = argument.find('=');
     const std::string name = argument.substr(begin, equals - begin), source = "--" + name;
+    if (is_obsolete(name)) {
+      out->warnings.push_back(source + " has no effect, as in etcd");
+      continue;
+    }
     const FlagSpec* flag = find_flag(name);
     if (flag == nullptr)
       return invalid(fmt::format("unknown flag {:?}; {}", source, advice_for(name)));
@@ -83,8 +97,10 @@ const FlagSpec* find_setting(std::string_view name) {
   return is_setting ? flag : nullptr;
 }
 
+// With a configuration file, the variables have no effect, so their errors are only warnings.
 Status read_variables(const char* const* variables, Flags* out) {
   constexpr std::string_view kPrefix = "ETCD_";
+  std::vector<Status> errors;
   for (; *variables != nullptr; ++variables) {
     const std::string_view variable = *variables;
     if (!variable.starts_with(kPrefix)) continue;
@@ -99,9 +115,13 @@ Status read_variables(const char* const* variables, Flags* out) {
       out->warnings.push_back("the environment variable " + source +
                               " is unknown and has no effect");
     } else if (Status status = store(*flag, source, text, out); !status.ok()) {
-      return status;
+      errors.push_back(status);
     }
   }
+  const auto file = out->values.find("config-file");
+  const bool has_file = file != out->values.end() && !file->second.text.empty();
+  if (!errors.empty() && !has_file) return errors[0];
+  for (const Status& error : errors) out->warnings.push_back(error.message());
   return {};
 }
 
@@ -272,12 +292,23 @@ Status read_config_file(Flags* out) {
   }
 }
 
+// Returns true if a member dials with the same certificate or key that it listens with.
+bool repeats_peer_file(std::string_view name, const Flags& flags) {
+  constexpr std::string_view kPrefix = "peer-client-";
+  if (!name.starts_with(kPrefix)) return false;
+  const auto other = flags.values.find(fmt::format("peer-{}", name.substr(kPrefix.size())));
+  return other != flags.values.end() && other->second.text == flags.values.at(name).text;
+}
+
 Status check_treatments(Flags* out) {
   std::string refusals;
   for (const auto& [name, value] : out->values) {
     const FlagSpec& flag = *find_flag(name);
     if (flag.treatment == Treatment::kUsed || value.text == flag.neutral) continue;
-    if (flag.treatment == Treatment::kIgnored) {
+    if (repeats_peer_file(name, *out)) continue;
+    // etcd 3.7 has no v2 API either, and refuses these only as arguments.
+    const bool is_leftover = name.starts_with("enable-v2") && !value.source.starts_with("--");
+    if (flag.treatment == Treatment::kIgnored || is_leftover) {
       out->warnings.push_back(fmt::format("{} has no effect: {}", value.source, flag.note));
     } else {
       refusals += fmt::format("{}{} is not supported: {}", refusals.empty() ? "" : ". ",

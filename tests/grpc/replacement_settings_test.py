@@ -94,3 +94,13 @@ def test_a_file_may_come_from_any_editor():
     for end, encoding in [("\r\n", "utf-8-sig"), ("\r\n", "utf-16"), ("\r", "utf-8")]:
         with yaml(end.join(["# etcd", "name: a", "data-dir: d", ""]), encoding) as file:
             equal(config(file), config("--name=a", "--data-dir=d"))
+
+
+def test_what_etcd_ignores_does_not_stop_the_start():
+    equal(config("-v", "--peer-election-timeout=5", "--"), config())
+    assert "ETCD_ENABLE_V2 has no effect" in messages(ETCD_ENABLE_V2="true")
+    with yaml("name: a\nenable-v2: true") as file:
+        equal(config(file, "--name=b", ETCD_NAME="c", ETCD_AUTO_TLS="no", ETCD_CONFIG_FILE="/missing"),
+              config("--name=a"))
+    messages("--peer-cert-file=c", "--peer-client-cert-file=c")
+    messages("--peer-cert-file=c", "--peer-client-cert-file=other", code=2)
