@@ -2,8 +2,13 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 
+#include <kvstore/sdk/text/peer_url.hpp>
+
+#include <boost/algorithm/string/case_conv.hpp>
 #include <fmt/format.h>
+#include <netdb.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -16,6 +21,8 @@ struct Url {
   sdk::HostPort tcp{"localhost", 0};
   std::string path{};  // of a Unix domain socket
 
+  bool is_ipv6() const { return tcp.host.find(':') != std::string::npos; }
+  auto peer_rank() const { return std::pair(!path.empty(), sdk::peer_url_rank(has_tls, tcp)); }
   std::string address() const {
     return path.empty() ? tcp.text() : std::string(sdk::kUnixPrefix) + path;
   }
@@ -25,16 +32,27 @@ struct Url {
   }
 };
 
-Url parse_url(std::string_view flag, const std::string& text, Translation* t) {
-  const size_t end = text.find("://");
-  const std::string scheme = text.substr(0, end);
-  const std::string rest = end == std::string::npos ? "" : text.substr(end + 3);
+// Drops the user, the query and the fragment, which etcd ignores, and decodes an IPv6 zone.
+std::string host_and_port(std::string text) {
+  text.resize(std::min(text.size(), text.find_first_of("?#")));
+  if (const size_t at = text.rfind('@', text.find('/')); at != std::string::npos)
+    text.erase(0, at + 1);
+  if (const size_t zone = text.find("%25"); zone != std::string::npos && text[zone + 3] != ']')
+    text.erase(zone + 1, 2);
+  return text.starts_with(':') ? "0.0.0.0" + text : text;
+}
+
+Url parse_url(std::string_view flag, std::string_view text, Translation* t) {
+  const size_t end = text.find(":/");
+  const std::string scheme = boost::algorithm::to_lower_copy(std::string(text.substr(0, end)));
+  std::string rest(end == std::string::npos ? "" : text.substr(end + 1));
+  if (rest.starts_with("//")) rest.erase(0, 2);
   const bool has_tls = scheme.ends_with('s');
   std::string reason = "the scheme must be http, https, unix or unixs";
   if ((scheme == "unix" || scheme == "unixs") && !rest.empty())
     return {.has_tls = has_tls, .path = rest};
   if (scheme == "http" || scheme == "https") {
-    const auto tcp = sdk::parse_host_port(rest.starts_with(':') ? "0.0.0.0" + rest : rest, &reason);
+    const auto tcp = sdk::parse_host_port(host_and_port(rest), &reason);
     if (tcp) return {has_tls, *tcp};
     if (rest.find('/') != std::string::npos)
       reason = "it must end with the port; separate URLs with commas";
@@ -172,17 +190,69 @@ void translate_client_tls(bool has_tls, Translation* t) {
 
 // ---- Members
 
-// Returns the one URL of a member.  A second one on the loopback interface serves no other member.
-Url only_peer_url(std::string_view flag, std::vector<Url> urls, Translation* t) {
-  std::ranges::stable_partition(urls, [](const Url& url) { return !url.tcp.is_loopback(); });
-  urls.erase(std::ranges::unique(urls, {}, &Url::text).begin(), urls.end());
-  if (urls.size() > 1 && !urls[1].tcp.is_loopback())
-    t->fail(flag, "a member can have only one peer URL");
-  if (urls.size() > 1)
-    t->warn(flag, "has several URLs for a member; only " + urls[0].address() + " is used");
-  if (!urls[0].path.empty())
+// Returns the one URL of a member that is used.
+Url only_peer_url(std::string_view flag, const std::vector<Url>& urls, Translation* t) {
+  Url url = std::ranges::min(urls, {}, &Url::peer_rank);
+  if (std::ranges::count(urls, url.text(), &Url::text) != std::ssize(urls))
+    t->warn(flag, "has several URLs for a member; only " + url.address() + " is used");
+  if (!url.path.empty())
     t->fail(flag, "members cannot use Unix domain sockets; use http:// or https://");
-  return urls[0];
+  return url;
+}
+
+// Returns the socket addresses of a URL as bytes, or none if its host is unknown.
+std::set<std::string> resolve(const Url& url) {
+  std::set<std::string> addresses;
+  addrinfo* found = nullptr;
+  const addrinfo hints{};
+  if (::getaddrinfo(url.tcp.host.c_str(), std::to_string(url.tcp.port).c_str(), &hints, &found) !=
+      0)
+    return addresses;
+  for (const addrinfo* at = found; at != nullptr; at = at->ai_next)
+    addresses.emplace(reinterpret_cast<const char*>(at->ai_addr), at->ai_addrlen);
+  ::freeaddrinfo(found);
+  return addresses;
+}
+
+// Returns true if other members reach `listen` at `advertised`, without NAT or a proxy.
+bool serves(const Url& listen, const Url& advertised) {
+  if (listen.tcp.port != advertised.tcp.port) return false;
+  if (listen.tcp.is_wildcard() || listen.tcp == advertised.tcp) return true;
+  // /etc/hosts often gives a machine's own name a loopback address.
+  if (listen.tcp.is_loopback() != advertised.tcp.is_loopback()) return false;
+  const std::set<std::string> dialed = resolve(advertised);
+  return std::ranges::any_of(resolve(listen),
+                             [&](const std::string& at) { return dialed.contains(at); });
+}
+
+// A node has one listener for members.  Returns that of `urls` at which they arrive, given all URLs
+// that it advertises.
+Url peer_listener(const std::vector<Url>& urls, const std::vector<Url>& advertised,
+                  Translation* t) {
+  constexpr std::string_view kFlag = "listen-peer-urls";
+  if (urls.size() == 1 && advertised.size() == 1) return only_peer_url(kFlag, urls, t);
+  const Url own = std::ranges::min(advertised, {}, &Url::peer_rank);
+  const auto distance = [&](const Url& url) {
+    return std::tuple(!url.path.empty(), !serves(url, own), url.tcp.is_loopback(),
+                      url.has_tls != own.has_tls, url.is_ipv6() != own.is_ipv6(),
+                      url.tcp.port != own.tcp.port, url.peer_rank());
+  };
+  Url listen = only_peer_url(kFlag, {std::ranges::min(urls, {}, distance)}, t);
+  if (serves(listen, own)) {
+    if (urls.size() > 1) t->warn(kFlag, "has several URLs; only " + listen.address() + " is used");
+    return listen;
+  }
+  const std::string problem = "has no URL for " + own.address() + ", which other members dial; ";
+  const bool serves_another =
+      std::ranges::any_of(advertised, [&](const Url& url) { return serves(listen, url); });
+  if (serves_another && own.tcp.is_loopback()) {
+    listen = own;  // opens nothing to other machines
+  } else if (serves_another && listen.is_ipv6() != own.is_ipv6() && !listen.tcp.is_loopback() &&
+             !listen.tcp.is_wildcard()) {
+    t->fail(kFlag, problem + "add it, or remove it from the URLs of this member");
+  }
+  t->warn(kFlag, problem + "listening only on " + listen.address());
+  return listen;
 }
 
 // Guides for a single node advertise 0.0.0.0, which Linux takes for the loopback address.
@@ -191,17 +261,26 @@ std::string dialable(sdk::HostPort address) {
   return address.text();
 }
 
-// Returns the addresses by name.  This order is equal on all members, as initial_members requires.
-std::map<std::string, std::string> initial_cluster(bool has_tls, bool is_restart, Translation* t) {
+using MemberUrls = std::map<std::string, std::vector<Url>>;  // by name
+
+MemberUrls listed_members(Translation* t) {
   constexpr std::string_view kFlag = "initial-cluster";
-  std::map<std::string, std::vector<Url>> urls;
+  MemberUrls urls;
   for (const std::string& entry : t->list(kFlag)) {
     const size_t equals = entry.find('=');
     if (equals == std::string::npos) t->fail(kFlag, fmt::format("{:?} is not NAME=URL", entry));
     // 'member add' prints no name for another member that has not started.
     if (equals != 0)
-      urls[entry.substr(0, equals)].push_back(parse_url(kFlag, entry.substr(equals + 1), t));
+      urls[entry.substr(0, equals)].push_back(
+          parse_url(kFlag, sdk::trim(entry.substr(equals + 1)), t));
   }
+  return urls;
+}
+
+// Returns the addresses by name.  This order is equal on all members, as initial_members requires.
+std::map<std::string, std::string> initial_cluster(const MemberUrls& urls, bool has_tls,
+                                                   bool is_restart, Translation* t) {
+  constexpr std::string_view kFlag = "initial-cluster";
   std::map<std::string, std::string> members;
   for (const auto& [name, list] : urls) {
     const Url url = only_peer_url(kFlag, list, t);
@@ -255,14 +334,19 @@ std::string advertised_client_address(const Url& listen, Translation* t) {
 void translate_peers(const std::string& name, bool is_restart, Translation* t) {
   constexpr std::string_view kListen = "listen-peer-urls",
                              kAdvertise = "initial-advertise-peer-urls";
-  const Url listen = only_peer_url(kListen, urls_of(kListen, t, "http://localhost:2380"), t);
+  const MemberUrls listed = listed_members(t);
+  const std::vector<Url> listeners = urls_of(kListen, t, "http://localhost:2380"),
+                         advertised = urls_of(kAdvertise, t);
+  const std::vector<Url>& implied = listed.contains(name) ? listed.at(name) : listeners;
+  const Url listen = peer_listener(listeners, advertised.empty() ? implied : advertised, t);
   t->set(kListen, "bind_address", listen.address());
   translate_peer_tls(listen.has_tls, t);
 
-  std::map<std::string, std::string> members = initial_cluster(listen.has_tls, is_restart, t);
+  std::map<std::string, std::string> members =
+      initial_cluster(listed, listen.has_tls, is_restart, t);
   std::string own = members.contains(name) ? members[name] : dialable(listen.tcp);
-  if (const std::vector<Url> urls = urls_of(kAdvertise, t); !urls.empty()) {
-    const Url url = only_peer_url(kAdvertise, urls, t);
+  if (!advertised.empty()) {
+    const Url url = only_peer_url(kAdvertise, advertised, t);
     own = dialable(url.tcp);
     if (!is_restart && url.has_tls != listen.has_tls)
       t->fail(kAdvertise, "has another scheme than --listen-peer-urls; use the same for both");

@@ -7,7 +7,7 @@ import contextlib
 import tempfile
 
 from harness import equal
-from replacement import config, run
+from replacement import config, members, run, start
 
 PROGRESS = "--watch-progress-notify-interval"
 RETENTION = "--auto-compaction-retention"
@@ -104,3 +104,42 @@ def test_what_etcd_ignores_does_not_stop_the_start():
               config("--name=a"))
     messages("--peer-cert-file=c", "--peer-client-cert-file=c")
     messages("--peer-cert-file=c", "--peer-client-cert-file=other", code=2)
+
+
+def test_urls_have_the_syntax_of_go():
+    for text, address in [("HTTP://u:p@127.0.0.1:1?a#b", "127.0.0.1:1"), ("unix:/a", "unix:///a"),
+                          ("http://[fe80::1%25lo]:1", "[fe80::1%lo]:1")]:
+        equal(config(f"--listen-client-urls={text}")["apis"][0]["listen"], address)
+
+
+def test_a_member_listens_at_the_peer_url_that_all_choose():
+    def flags(listen, advertise, step=1):
+        return ["--peer-auto-tls"] + [
+            f"--{flag}-peer-urls=" + ",".join(url if "//" in url else f"http://{url}"
+                                              for url in urls.split()[::step])
+            for flag, urls in [("listen", listen), ("initial-advertise", advertise)]]
+    v4, v6, other = "10.0.0.1:1", "[fd00::1]:1", "10.0.0.2:1"
+    for listen, advertise, bound, advertised in [
+            (f"{v4} {v6}", f"{v4} {v6}", v4, v4), (f"{v4} {v6}", v6, v6, v6),
+            (f"{v4} {other}", other, other, other), (f"{v6} 127.0.0.1:1 unix://a", "", v6, v6),
+            (f"{v4} https://{v6}", f"{v4} https://{v6}", v6, v6),
+            (f"{v4} {v6}", "[fd00::2]:2", v6, "[fd00::2]:2"),  # behind NAT
+            (f"{v4} 127.0.0.1:1", "localhost:1", "127.0.0.1:1", "localhost:1"),
+            ("[::1]:1", "[::1]:1 127.0.0.1:1", "127.0.0.1:1", "127.0.0.1:1")]:
+        for step in (1, -1):
+            found = config(*flags(listen, advertise, step))
+            equal((listen, found["bind_address"], found["advertise_address"]), (listen, bound, advertised))
+    assert f"has no URL for {v4}" in messages(*flags(v6, f"{v4} {v6}"), code=2)
+    assert f"has no URL for {v4}" in messages(*flags(other, f"{v4} {other}"))
+
+
+def test_members_with_two_peer_urls_form_a_cluster():
+    with members(2) as nodes:
+        urls = {node.name: [node.peer_url, node.peer_url.replace("127.0.0.1", "[::1]")] for node in nodes}
+        for node, step in zip(nodes, (1, -1), strict=True):
+            node.flags["listen-peer-urls"] = ",".join(urls[node.name][::-step])
+            node.flags["initial-cluster"] = ",".join(
+                f"{name}={url}" for name in urls for url in urls[name][::step])
+        start(*nodes)
+        equal({member.peerURLs[0] for member in nodes[0].cluster.MemberList().members},
+              {node.peer_url for node in nodes})
