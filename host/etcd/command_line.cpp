@@ -194,7 +194,6 @@ void translate(const Environment& environment, Translation* t) {
   const char* const own_dir = environment("KVSTORE_DATA_DIR");
   const std::string data_dir =
       t->text("data-dir", own_dir != nullptr && *own_dir != '\0' ? own_dir : name + ".etcd");
-  t->set("name", "node_id", name);
   t->set("data-dir", "data_dir", data_dir);
   // No flag of etcd changes these.
   t->set("name", "compatibility", "etcd");
@@ -210,9 +209,11 @@ void translate(const Environment& environment, Translation* t) {
   translate_logging(t);
 
   const auto identity = node::runtime::read_identity(data_dir);  // the server reports its errors
-  const bool is_restart =
-      !identity || identity->value_or(node::runtime::IdentityFile()).cluster != wire::ClusterId{};
-  translate_peers(name, is_restart, t);
+  const auto file = identity ? *identity : std::nullopt;
+  std::optional<std::string> stored_name;
+  if (!identity) stored_name = name;
+  if (file && file->cluster != wire::ClusterId{}) stored_name = file->name;
+  translate_peers(stored_name, t);
   // kvstore's clients are sent to the first API of the leader.
   Json apis = Json::array();
   if (wants_http_api(t->flags(), environment))

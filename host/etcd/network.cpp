@@ -1,6 +1,7 @@
 #include "host/etcd/network.hpp"
 
 #include <algorithm>
+#include <cctype>
 #include <map>
 #include <set>
 
@@ -261,6 +262,19 @@ std::string dialable(sdk::HostPort address) {
   return address.text();
 }
 
+// Escapes the characters that a node_id cannot have.  All members get the same result.
+std::string node_id_of(const std::string& name) {
+  std::string id;
+  for (const char c : name) {
+    const auto byte = static_cast<unsigned char>(c);
+    const bool is_alphanumeric = std::isalnum(byte) != 0;
+    if (id.empty() && !is_alphanumeric) id = "x";
+    id += is_alphanumeric || c == '.' || c == '_' || c == '-' ? std::string(1, c)
+                                                              : fmt::format("_{:02x}", byte);
+  }
+  return id;
+}
+
 using MemberUrls = std::map<std::string, std::vector<Url>>;  // by name
 
 MemberUrls listed_members(Translation* t) {
@@ -271,10 +285,39 @@ MemberUrls listed_members(Translation* t) {
     if (equals == std::string::npos) t->fail(kFlag, fmt::format("{:?} is not NAME=URL", entry));
     // 'member add' prints no name for another member that has not started.
     if (equals != 0)
-      urls[entry.substr(0, equals)].push_back(
+      urls[node_id_of(entry.substr(0, equals))].push_back(
           parse_url(kFlag, sdk::trim(entry.substr(equals + 1)), t));
   }
   return urls;
+}
+
+// etcd replaces the default list if the member has another name, and does not parse it at a
+// restart.
+bool ignores_initial_cluster(bool is_restart, Translation* t) {
+  constexpr std::string_view kFlag = "initial-cluster";
+  if (t->text(kFlag) == "default=http://localhost:2380")
+    return t->text("name", "default") != "default";
+  // Without this flag, the list has the member's own address.
+  if (!is_restart || !t->has("initial-advertise-peer-urls")) return false;
+  Translation trial(t->flags());
+  listed_members(&trial);
+  if (!trial.status().ok()) t->warn(kFlag, "is malformed, but a restart does not need it");
+  return !trial.status().ok();
+}
+
+// Sets node_id, and returns the name to look for in `listed`.
+std::string translate_name(const std::optional<std::string>& stored, const MemberUrls& listed,
+                           Translation* t) {
+  const std::string given = t->text("name", "default"), name = node_id_of(given);
+  if (name != given) t->warn("name", "has characters that kvstore does not allow; using " + name);
+  std::string id = node_id_of(stored.value_or(name));
+  // If both are listed, this is the directory of another member, and the server must refuse it.
+  if (listed.contains(name) && listed.contains(id)) id = name;
+  if (id != name)
+    t->warn("name", fmt::format("is {}, but the member keeps the name {} from its data directory",
+                                name, id));
+  t->set("name", "node_id", id);
+  return listed.contains(name) ? name : id;
 }
 
 // Returns the addresses by name.  This order is equal on all members, as initial_members requires.
@@ -331,10 +374,13 @@ std::string advertised_client_address(const Url& listen, Translation* t) {
 
 }  // namespace
 
-void translate_peers(const std::string& name, bool is_restart, Translation* t) {
+void translate_peers(const std::optional<std::string>& stored_name, Translation* t) {
   constexpr std::string_view kListen = "listen-peer-urls",
                              kAdvertise = "initial-advertise-peer-urls";
-  const MemberUrls listed = listed_members(t);
+  const bool is_restart = stored_name.has_value();
+  const MemberUrls listed =
+      ignores_initial_cluster(is_restart, t) ? MemberUrls() : listed_members(t);
+  const std::string name = translate_name(stored_name, listed, t);
   const std::vector<Url> listeners = urls_of(kListen, t, "http://localhost:2380"),
                          advertised = urls_of(kAdvertise, t);
   const std::vector<Url>& implied = listed.contains(name) ? listed.at(name) : listeners;

@@ -58,7 +58,8 @@ def test_warnings_and_refusals_name_the_flag():
     equal(sorted(re.findall(r"(\S+) (?:is unknown and )?has no effect", warnings.replace('"', " "))),
           ["--cert-file", "--snapshot-count", "ETCD_MAX_WALS", "ETCD_NAEM"])
     for argument in ["--enable-v2", "--force-new-cluster", "--discovery-srv=example.com", "--naem=x",
-                     "--tls-max-version=TLS1.2", "--auth-token=jwt,pub-key=k", "--name", "--name=a b",
+                     "--tls-max-version=TLS1.2", "--auth-token=jwt,pub-key=k", "--name",
+                     "--name=" + "n" * 129,
                      "--auto-tls=maybe", "--quota-backend-bytes=8GB", "--initial-cluster-state=old",
                      "--initial-cluster-state=existing", "--initial-cluster=other=http://a:1",
                      "--listen-client-urls=127.0.0.1:1", "--listen-peer-urls=unix://a:1",

@@ -143,3 +143,28 @@ def test_members_with_two_peer_urls_form_a_cluster():
         start(*nodes)
         equal({member.peerURLs[0] for member in nodes[0].cluster.MemberList().members},
               {node.peer_url for node in nodes})
+
+
+def test_a_member_keeps_its_stored_name():
+    with members(2) as nodes:
+        start(*nodes)
+        node = nodes[1]
+        node.kv.Put(key=b"k", value=b"v")
+        node.stop()
+        assert "belongs to node 'm1'" in run(*node.command()[2:], "--name=m0", code=1)[1]
+        node.flags |= {"name": "new", "listen-peer-urls": "http://0.0.0.0:1"}
+        for flags in ([], ["--initial-cluster=gone", f"--initial-advertise-peer-urls={node.peer_url}"]):
+            equal(config(*node.command()[2:], *flags)["advertise_address"], node.raft_address)
+        node.flags |= {"listen-peer-urls": node.peer_url,
+                       "initial-cluster": node.flags["initial-cluster"].replace("m1=", "new=")}
+        start(node)
+        assert "keeps the name" in node.log()
+        equal(node.kv.Range(key=b"k").kvs[0].value, b"v")
+        equal(sorted(member.name for member in node.cluster.MemberList().members), ["m0", "m1"])
+
+
+def test_a_name_may_have_any_characters():
+    found = config("--name=a@b", "--initial-cluster=a@b=http://localhost:1,_c= http://localhost:2")
+    equal([found[key] for key in ("node_id", "data_dir", "initial_members")],
+          ["a_40b", "a@b.etcd", ["a_40b=localhost:1", "x_c=localhost:2"]])
+    equal(config("--name=a", "--initial-cluster=default=http://localhost:2380"), config("--name=a"))
