@@ -110,7 +110,7 @@ def test_invalid_member_changes():
         refused(one, "can only promote a learner member\n", "member", "promote", id_of(one))
         for command in (["remove", "1"], ["promote", "1"], ["update", "1", free]):
             refused(one, "member not found", "member", *command)
-        for urls in ([], ["a:1"], ["http://a"], ["unix://a:1"], ["http://a:1", "http://b:1"]):
+        for urls in ([], ["a:1"], ["http://a"], ["unix://a:1"], ["http://a:1", "b:1"]):
             with fails("INVALID_ARGUMENT", "etcdserver: given member URLs are invalid"):
                 one.cluster.MemberAdd(peerURLs=urls)
         with fails("FAILED_PRECONDITION", "etcdserver: not leader"):

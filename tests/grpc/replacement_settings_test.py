@@ -58,10 +58,9 @@ def test_a_value_out_of_range_is_fitted():
         words = arguments.split()
         equal((arguments, config(*words)[section][key]), (arguments, value))
         assert words[-1].split("=")[0] + " is out of" in messages(*words)
-    for seconds in (31536000, 2**61):
-        assert config(f"--auth-token-ttl={seconds}")["auth"]["session_ms"] >= 30 * 86400_000
-    history = config(f"{RETENTION}=87600")["history"]
-    assert history["keep"] == "until_compacted" or history["keep_ms"] == 87600 * 3600_000
+    for seconds, years in (31536000, 1), (2**61, 10):
+        equal(config(f"--auth-token-ttl={seconds}")["auth"]["session_ms"], years * 31536000_000)
+    equal(config(f"{RETENTION}=87600")["history"]["keep_ms"], 87600 * 3600_000)
     equal(config("--host-whitelist=::1,a.test:1"), config("--host-whitelist=localhost"))
 
 
@@ -129,12 +128,13 @@ def test_a_member_listens_at_the_peer_url_that_all_choose():
         for step in (1, -1):
             found = config(*flags(listen, advertise, step))
             equal((listen, found["bind_address"], found["advertise_address"]), (listen, bound, advertised))
+    equal(config("--listen-peer-urls=http://localhost:2,https://127.0.0.1:1")["bind_address"], "localhost:2")
     assert f"has no URL for {v4}" in messages(*flags(v6, f"{v4} {v6}"), code=2)
     assert f"has no URL for {v4}" in messages(*flags(other, f"{v4} {other}"))
 
 
 def test_members_with_two_peer_urls_form_a_cluster():
-    with members(2) as nodes:
+    with members(2, {"strict-reconfig-check": "false"}) as nodes:
         urls = {node.name: [node.peer_url, node.peer_url.replace("127.0.0.1", "[::1]")] for node in nodes}
         for node, step in zip(nodes, (1, -1), strict=True):
             node.flags["listen-peer-urls"] = ",".join(urls[node.name][::-step])
@@ -143,6 +143,8 @@ def test_members_with_two_peer_urls_form_a_cluster():
         start(*nodes)
         equal({member.peerURLs[0] for member in nodes[0].cluster.MemberList().members},
               {node.peer_url for node in nodes})
+        added = nodes[0].cluster.MemberAdd(peerURLs=["http://[::1]:1", "http://127.0.0.1:1"])
+        equal(list(added.member.peerURLs), ["http://127.0.0.1:1"])
 
 
 def test_a_member_keeps_its_stored_name():

@@ -2,7 +2,10 @@
 //
 // The response to a change is the earlier member list with that change applied.  A second request
 // for the list could fail although the change was made.
-#include <kvstore/sdk/text/host_port.hpp>
+#include <algorithm>
+#include <vector>
+
+#include <kvstore/sdk/text/peer_url.hpp>
 #include <kvstore/sdk/tls.hpp>
 
 #include <etcd/cluster.pb.h>
@@ -20,13 +23,23 @@ std::string member_url(bool uses_tls, const std::string& address) {
   return (uses_tls ? "https://" : "http://") + address;
 }
 
-// A member has exactly one address.  The scheme has no effect, because tls.peers decides.
+// Returns the one address of a member, which its own flags select too.  tls.peers decides on TLS.
 std::string parse_peer_urls(const google::protobuf::RepeatedPtrField<std::string>& urls) {
-  if (urls.size() == 1 && (urls[0].starts_with("http://") || urls[0].starts_with("https://"))) {
-    const auto address = sdk::parse_host_port(urls[0].substr(urls[0].find("//") + 2));
-    if (address) return address->text();
+  const auto invalid = [] {
+    return etcd_error(Code::kInvalidArgument, "given member URLs are invalid");
+  };
+  std::vector<std::pair<bool, sdk::HostPort>> usable;
+  for (const std::string& url : urls) {
+    if (url.starts_with("unix://") || url.starts_with("unixs://")) continue;
+    const bool has_tls = url.starts_with("https://");
+    if (!has_tls && !url.starts_with("http://")) throw invalid();
+    const auto address = sdk::parse_host_port(url.substr(url.find("//") + 2));
+    if (!address) throw invalid();
+    usable.emplace_back(has_tls, *address);
   }
-  throw etcd_error(Code::kInvalidArgument, "given member URLs are invalid");
+  if (usable.empty()) throw invalid();
+  const auto rank = [](const auto& url) { return sdk::peer_url_rank(url.first, url.second); };
+  return std::ranges::min(usable, {}, rank).second.text();
 }
 
 MemberView& require_member(ClusterView* cluster, uint64_t id) {
