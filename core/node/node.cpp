@@ -1,5 +1,7 @@
 #include "node/node.hpp"
 
+#include <algorithm>
+
 #include "base/log.hpp"
 #include "node/json_fields.hpp"
 #include "wire/frame.hpp"
@@ -168,6 +170,14 @@ void Node::ping(raft::NodeId member, uint64_t deadline_ms, std::function<void()>
 }
 
 // ---- transport
+
+bool Node::is_outside_cluster() const {
+  const auto has_cluster = [](const auto& contact) {
+    return contact.second.handshake.cluster != wire::ClusterId{};
+  };
+  return !identity().joined() && (!discovery_.peers.refusal().empty() ||
+                                  std::ranges::any_of(discovery_.peers.contacts(), has_cluster));
+}
 
 void Node::on_message(raft::NodeId from, const SharedBytes& payload) {
   if (failed()) return;

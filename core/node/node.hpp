@@ -167,7 +167,8 @@ class Node {
   bool is_installing_snapshot() const { return ctx_.installing(); }
   // Includes the remedy.  Empty if there is a leader.
   std::string why_no_leader() const { return health_.missing_leader().why; }
-  bool is_rejected() const { return !discovery_.peers.refusal().empty(); }  // by a peer
+  // Returns true if this node has no cluster, but a peer has one or rejects this node.
+  bool is_outside_cluster() const;
   // Returns false if this node can only join an existing cluster.
   bool may_found_cluster() const {
     return options().group != 0 || discovery_.formation.bootstraps();

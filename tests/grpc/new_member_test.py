@@ -2,13 +2,10 @@
 
 Method: real servers.  Requests have timeouts beyond that of the test, so one that waits fails it.
 """
-import contextlib
 import json
 import shutil
 import socket
 import threading
-
-import grpc
 
 from harness import Cluster, Stream, equal, fails, free_port, prefix, wait_for
 from harness.relay import Relay
@@ -73,8 +70,14 @@ def test_a_wiped_member_without_peers_refuses():
         start(*nodes)
         nodes[1].kill()
         wipe(nodes[0])
-        check_etcd_api_refuses(nodes[0])
+        # It cannot tell that the cluster exists, so requests that need a leader wait, unless the client retries.
+        with fails(*ELSEWHERE):
+            nodes[0].kv.Range(key=b"k", serializable=True)
+        with fails(*ELSEWHERE):  # well before the server's timeout
+            nodes[0].kv.Put(key=b"k", metadata=[("client-api-version", "3.7")], timeout=6.5)
         equal(get(nodes[0].grpc_port, "/livez")[0], 503)
+        nodes[1].start()
+        check_etcd_api_refuses(nodes[0])
 
 
 def test_a_joining_node_refuses_until_it_has_caught_up():
@@ -113,12 +116,16 @@ def test_the_first_request_waits_for_a_new_cluster():
         for node in nodes:
             node.flags += ["--initial-members", ",".join(f"{one.name}={one.raft_address}" for one in nodes)]
         nodes[0].start()
-        with contextlib.closing(nodes[0].connect(nodes[0].http_port)) as connection:
-            connection.request("PUT", "/api/v1/kv/k?timeout=1h", b"v")
-            with contextlib.suppress(grpc.RpcError):
-                nodes[0].maintenance.Status()  # outlasts the wait of a node that is joining
-            nodes[1].start()
-            equal(connection.getresponse().status, 200)
+        for _ in range(2):  # together, they outlast the time in which all requests wait
+            with fails(*ELSEWHERE):
+                nodes[0].maintenance.Status()
+        store = nodes[0].stub(SERVICE)
+        calls = [store.ListLeases.future(header={"timeout_ms": 3_600_000}) for _ in range(600)]
+        calls.append(nodes[0].kv.Put.future(key=b"k"))
+        pieces = nodes[0].kv.RangeStream(key=b"k")
+        nodes[1].start()
+        equal({call.code().name for call in calls}, {"OK"})
+        assert list(pieces)
 
 
 def test_a_ready_node_listens_on_all_ports():

@@ -103,7 +103,8 @@ Verdict Gate::judge(const kvs_call& call, const Access& access, bool after_barri
                          : Status(code, first_catch_up_.refusal(/*with_cause=*/!enforces(rules)),
                                   access.local_state ? Reason::kTooStale : Reason::kNone);
     verdict.awaits_catch_up = true;
-    verdict.pending = first_catch_up_.is_imminent(parts_.clock->now_ms());
+    verdict.pending = first_catch_up_.is_imminent(parts_.clock->now_ms()) ||
+                      (first_catch_up_.may_be_founder() && !access.local_state);
     return verdict;
   }
   if (awaits_administrator(rules)) {

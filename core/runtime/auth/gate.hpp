@@ -133,7 +133,8 @@ class Gate {
   enum Queue : uint8_t {
     kAnonymous,
     kPasswords,
-    kCredentials
+    kCredentials,
+    kCatchUp
   };  // indexes of GateResources::Budgets
   struct Waiting;
   using WaitingPtr = std::shared_ptr<Waiting>;

@@ -22,9 +22,10 @@ struct GateResources {
   static constexpr uint64_t kBlockedThreadsMax = 8;  // in Gate::await()
   static constexpr uint64_t kSourceBlockedThreadsMax = 4;
 
-  using Budgets = std::array<SharedBudget, 3>;
+  using Budgets = std::array<SharedBudget, 4>;
   static Budgets budgets(uint64_t all, uint64_t source) {
-    return {{{all, source}, {all, source}, {all, source}}};
+    // The last is for the first catch-up, before which there are no users to share it.
+    return {{{all, source}, {all, source}, {all, source}, {all, all}}};
   }
 
   explicit GateResources(Clock* clock) : login([clock] { return clock->now_ms(); }) {}

@@ -45,6 +45,7 @@ std::string Gate::waiting_source(const kvs_call& call, const Verdict& verdict) c
 }
 
 Gate::Queue Gate::queue_of(const kvs_call& call, const Verdict& verdict) {
+  if (verdict.awaits_catch_up) return kCatchUp;
   if (verdict.unverified) return kPasswords;
   const bool has_credential = call.credential.len != 0 || call.principal.len != 0;
   return verdict.pending && has_credential ? kCredentials : kAnonymous;
@@ -107,7 +108,6 @@ void Gate::await_catch_up(const WaitingPtr& w) {
       verdict.status = {status.code(), enforces() ? verdict.status.message() : status.message()};
       return finish(w);
     }
-    if (first_catch_up_.may_be_founder() && !w->access.local_state) verdict.pending = true;
     now_ms < end_ms ? wait(w) : finish(w);
   });
 }

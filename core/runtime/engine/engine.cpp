@@ -137,6 +137,8 @@ RefusalResult::RefusalResult(const Verdict& verdict)
       result_(make_result(verdict.status.code(), verdict.status.message(), {}, nullptr, {})) {
   if (verdict.status.reason() == Reason::kTooManyLogins)
     json_.insert(json_.size() - 1, fmt::format(R"(,"retry_after_ms":{})", verdict.retry_after_ms));
+  if (verdict.awaits_catch_up)
+    json_ = R"({"catching_up":true)" + (json_.empty() ? "}" : ',' + json_.substr(1));
   result_.json = plugin::to_slice(json_);
 }
 

@@ -8,8 +8,6 @@ namespace {
 constexpr uint64_t kCatchUpWaitMs = 1'000;
 // Scripts start the nodes of a new cluster, and send their first request without a pause.
 constexpr uint64_t kFoundingWaitMs = 5'000;
-// A founder that does not have the first configuration yet rejects the others for a moment.
-constexpr uint64_t kRejectionWaitMs = 500;
 
 }  // namespace
 
@@ -29,14 +27,16 @@ void FirstCatchUp::observe(const Node& node, uint64_t now_ms) {
   if (node.membership().is_host_only(node.identity().id)) return complete(0, 0);
   if (!joined_ms_ && node.identity().joined()) joined_ms_ = now_ms;
   if (!leader_ms_ && node.raft().leader()) leader_ms_ = now_ms;
-  if (!rejected_ms_ && node.is_rejected()) rejected_ms_ = now_ms;
+  // The creator of a cluster has it a moment before the other founders.
+  if (!outside_ms_ && node.is_outside_cluster()) outside_ms_ = now_ms;
   const bool is_shut_out =
-      rejected_ms_ && now_ms >= *rejected_ms_ + kRejectionWaitMs && !node.identity().joined();
-  if (is_shut_out || !node.may_found_cluster()) may_be_founder_ = false;
+      outside_ms_ && now_ms >= *outside_ms_ + kCatchUpWaitMs && !node.identity().joined();
+  const bool is_far_behind = leader_ms_ && now_ms >= *leader_ms_ + kFoundingWaitMs;
+  may_be_founder_ = node.may_found_cluster() && !is_shut_out && !is_far_behind;
 
   const uint64_t step_ms = std::max({start_ms_, joined_ms_.value_or(0), leader_ms_.value_or(0)});
   const uint64_t wait_ms = may_be_founder() ? kFoundingWaitMs : kCatchUpWaitMs;
-  wait_until_ms_ = is_shut_out ? 0 : step_ms + wait_ms;
+  wait_until_ms_ = step_ms + wait_ms;
   const std::lock_guard lock(mutex_);
   cause_ = node.why_no_leader();
 }

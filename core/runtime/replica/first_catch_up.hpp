@@ -1,9 +1,9 @@
 // Decides what happens to the requests of a replica that has never been up to date.
 //
 // Its state is empty or from any point of the history, possibly from before auth was on, so it
-// serves nothing.  A request may wait while success is imminent: just after the start, and just
-// after the replica has found its cluster or its leader.  At all other times it is refused at once,
-// so that the client tries another node.
+// serves nothing.  It refuses at once, so that the client tries another node, with two exceptions:
+// * Success is imminent, just after the replica has started, or found its cluster or its leader.
+// * The request needs a leader, and the cluster may not exist yet.
 //
 // Concurrency: [any-thread], except for observe().
 #pragma once
@@ -47,7 +47,7 @@ class FirstCatchUp {
   std::string cause_;
 
   const uint64_t start_ms_;
-  std::optional<uint64_t> joined_ms_, leader_ms_, rejected_ms_;
+  std::optional<uint64_t> joined_ms_, leader_ms_, outside_ms_;
 };
 
 }  // namespace kvstore::node::runtime

@@ -101,6 +101,7 @@ Task<> auth_status(Call& call, const pb::AuthStatusRequest&, pb::AuthStatusRespo
   const json arguments = json::object();
   // etcd tells anyone, and start scripts ask before they know whether they need a user.
   const bool is_open = call.context().options.etcd_rules && call.metadata().credential.empty();
+  if (is_open) co_await await_first_catch_up(call, KVS_READ_LINEARIZABLE);
   const std::optional<kvs_call> caller = is_open ? kOwnCall : engine_call(call);
   const json status = co_await control(call, caller, "auth.status", arguments);
   response->set_enabled(status.at("state") == "on");

@@ -83,6 +83,7 @@ Task<> change_member(Call& call, const MemberView& member, uint64_t wait_ms) {
 
 Task<> member_list(Call& call, const pb::MemberListRequest& request,
                    pb::MemberListResponse* response) {
+  if (!request.linearizable()) co_await await_first_catch_up(call);
   auto view = call.context().options.open_member_list ? view_cluster_openly : view_cluster;
   if (request.linearizable()) view = view_cluster_linearizably;
   const ClusterView cluster = co_await view(call);

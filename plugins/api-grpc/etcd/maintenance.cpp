@@ -21,6 +21,7 @@ constexpr uint64_t kSnapshotBlockBytes = 512;
 constexpr uint64_t kSnapshotDigestBytes = 32;
 
 Task<> report_status(Call& call, const pb::StatusRequest&, pb::StatusResponse* response) {
+  co_await await_first_catch_up(call);
   const ClusterView cluster = co_await view_cluster(call);
   // The status may lag behind a write that this node has just acknowledged.
   const uint64_t revision = co_await local_revision(call);
@@ -97,6 +98,7 @@ Task<> hash_at_revision(Call& call, const pb::HashKVRequest& request,
     revision = reader.revision();
     response->set_hash(hash_all_keys(call, reader));
   };
+  co_await await_first_catch_up(call);
   const ClusterView cluster = co_await view_cluster(call);
   co_await read(call, read_options(KVS_READ_STALE, revision), compute, ReadCost::kScan);
   set_header(call, std::max(revision, cluster.revision), response->mutable_header());
@@ -174,6 +176,7 @@ Task<> send_snapshot(Call& call, const pb::SnapshotRequest&) {
 }
 
 Task<> move_leader(Call& call, const pb::MoveLeaderRequest& request, pb::MoveLeaderResponse*) {
+  co_await await_first_catch_up(call);
   const ClusterView cluster = co_await view_cluster(call);
   if (cluster.self != cluster.leader) throw etcd_error(Code::kFailedPrecondition, "not leader");
   const auto target = cluster.members.find(request.targetid());

@@ -40,16 +40,6 @@ Status use_another_endpoint() {
   return {Code::kUnavailable, "there is no address available"};
 }
 
-// etcd does not even accept connections until then.  The engine decides how long a call may wait.
-Task<> await_first_catch_up(Call& call) {
-  try {
-    co_await api::read_revision(call, engine_call(call), read_options(KVS_READ_STALE));
-  } catch (const EngineError& error) {
-    if (!error.is_access_error()) throw use_another_endpoint();
-  }
-  co_await refresh_node(call);
-}
-
 }  // namespace
 
 Status etcd_error(Code code, std::string_view text) {
@@ -62,7 +52,10 @@ Status translate(const EngineError& error) {
   for (const ErrorText& row : kErrorTexts) {
     if (row.engine_code == error.code) return etcd_error(row.code, row.text);
   }
-  if (error.code == "not_hosted") return use_another_endpoint();
+  // etcd does not even accept connections until it has caught up.
+  if (error.code == "not_hosted" ||
+      sdk::parse_json<nlohmann::json>(error.json).contains("catching_up"))
+    return use_another_endpoint();
   // After UNAVAILABLE, a watch would resume in the next keyspace of this name, and miss changes.
   if (error.code == "keyspace_not_found") return {Code::kNotFound, error.message};
   // After "invalid auth token", clients would send the password again.
@@ -96,10 +89,32 @@ Status translate(const EngineError& error) {
   }
 }
 
+Task<> await_first_catch_up(Call& call, uint32_t consistency) {
+  constexpr uint64_t kAttemptNs = 400'000'000;
+  if (!call.node().is_catching_up) co_return;
+  kvs_call caller = engine_call(call);
+  // A node without peers cannot tell whether it was wiped or its cluster is new.  The Go client
+  // makes 100 attempts, so short waits serve it in both cases.
+  if (call.metadata().is_etcd_go_client) {
+    caller.deadline_ns = std::min(caller.deadline_ns, call.now_ns() + kAttemptNs);
+    consistency = KVS_READ_LINEARIZABLE;
+  }
+  try {
+    co_await api::read_revision(call, caller, read_options(consistency));
+  } catch (const EngineError& error) {
+    if (!error.is_access_error()) throw use_another_endpoint();
+  }
+  co_await refresh_node(call);
+}
+
 Task<> admit(Call& call) {
   if (call.context().engine.is_removed()) throw use_another_endpoint();  // etcd would exit
   co_await refresh_node(call);
-  if (call.node().is_catching_up) co_await await_first_catch_up(call);
+  const Metadata& client = call.metadata();
+  if (call.node().is_catching_up &&
+      (call.method().streams_responses || client.requires_leader || client.is_etcd_go_client))
+    co_await await_first_catch_up(call,
+                                  client.requires_leader ? KVS_READ_STALE : KVS_READ_LINEARIZABLE);
   if (call.metadata().requires_leader && !call.node().has_leader) {
     if (const auto error =
             call.context().misdirection(call.context().keyspaces.own(), call.keyspace().group))

@@ -18,6 +18,9 @@ namespace pb = ::etcdserverpb;
 // Returns a status with the message "etcdserver: <text>".  Clients recognize errors by their text.
 Status etcd_error(Code code, std::string_view text);
 Status translate(const EngineError& error);
+// The engine refuses the requests of clients until the node has been up to date once.  Applies that
+// rule to a call that may not make such a request, as to a read of this consistency.
+Task<> await_first_catch_up(Call& call, uint32_t consistency = KVS_READ_STALE);
 // Refreshes call.node().  Throws "no leader" if there is none and the client requires one.
 Task<> admit(Call& call);
 inline constexpr Protocol kProtocol{translate, admit, /*extends_sessions=*/true};

@@ -68,6 +68,8 @@ void RequestHeaders::add(std::string_view name, std::string_view value, const Ro
     uses_gzip = value == "gzip";
     if (!uses_gzip && value != "identity")
       fail(Code::kUnimplemented, "unsupported grpc-encoding: ");
+  } else if (name == "client-api-version") {
+    metadata.is_etcd_go_client = true;
   } else if (name == "hasleader") {
     metadata.requires_leader = value == "true";
   } else if (name == "token" || name == "authorization") {

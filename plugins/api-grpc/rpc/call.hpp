@@ -51,6 +51,7 @@ class Stream {
 struct Metadata {
   uint64_t deadline_ns = net::kNever;  // from `grpc-timeout`
   bool requires_leader = false;        // `hasleader: true`
+  bool is_etcd_go_client = false;      // it sent `client-api-version`
   std::string credential;              // `authorization` with its scheme, or etcd's bare `token`
   std::string remote_address;
   std::string principal;  // from the client's certificate
@@ -86,6 +87,7 @@ class Call : public api::Call {
   const Metadata& metadata() const { return metadata_; }                             // [any-thread]
   // [any-thread] The keyspace that had the name of the instance's when the call began.
   KeyspaceState& keyspace() const { return *keyspace_; }
+  const Method& method() const { return *method_; }
   NodeInfo& node() const { return context().nodes[scheduler().loop_index()]; }
 
   // Waits for wake() or until the given time, and may return earlier.  Throws if the call is
