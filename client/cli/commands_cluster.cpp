@@ -160,6 +160,11 @@ int run_member_remove(const Options& options, client::Client& client, Io& io) {
 int run_member_list(const Options& options, client::Client& client, Io& io) {
   const auto status = client.status();
   if (!status) return fail(options, io, status.error());
+  if (status->members.empty()) {
+    return fail(options, io,
+                {client::ErrorKind::kNoLeader, "unreachable",
+                 status->node_id + " knows no members: " + status->problem});
+  }
   if (options.format == Format::kTable) {
     print_members(*status, io);
     return kExitDone;

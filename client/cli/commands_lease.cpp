@@ -39,6 +39,18 @@ int run_lease_grant(const Options& options, client::Client& client, Io& io) {
   return print_lease(options, client.grant_lease(options.lifetime.ttl, options.lease_id), io);
 }
 
+// Tries all servers before the lease can expire.  A new leader may still have it afterwards.
+client::Result<client::Lease> renew_in_time(client::Client& client, uint64_t id,
+                                            std::chrono::steady_clock::time_point valid_until) {
+  client::CallLimits limits;
+  limits.deadline = valid_until;
+  client.limit_calls(limits);
+  auto lease = client.keep_alive(id);
+  client.limit_calls({});
+  if (lease || exit_code(lease.error().kind) != kExitUnreachable) return lease;
+  return client.keep_alive(id);
+}
+
 int run_lease_keepalive(const Options& options, client::Client& client, Io& io) {
   using Clock = std::chrono::steady_clock;
   auto sent = Clock::now();
@@ -52,7 +64,7 @@ int run_lease_keepalive(const Options& options, client::Client& client, Io& io) 
     // After a failure, keep retrying for as long as the lease may still be valid.
     std::this_thread::sleep_for(lease ? ttl / 3 : std::min(ttl / 3, kRenewPause));
     sent = Clock::now();
-    lease = client.keep_alive(options.lease_id);
+    lease = renew_in_time(client, options.lease_id, valid_until);
     if (lease) {
       valid_until = sent + ttl;
     } else if (exit_code(lease.error().kind) != kExitUnreachable || Clock::now() > valid_until) {

@@ -105,7 +105,8 @@ Result<Response> Caller::run(const Call& call) {
 Result<Response> Caller::run_attempts(const Call& call, Progress& progress) {
   Result<Response> result = run_rounds(call, progress);
   const bool repeated = progress.unknown || progress.incomplete;
-  if (!result && progress.incomplete && !is_state_machine_error(result.error())) {
+  if (!result && progress.incomplete && !call.settles_after_round &&
+      !is_state_machine_error(result.error())) {
     result = std::move(*progress.incomplete);
   }
   if (result) result->is_retry = repeated;
@@ -144,6 +145,7 @@ Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
       if (step == Step::kFinished) return std::move(*progress.result);
       if (step == Step::kNextServer) choose_next_server(progress);
     }
+    if (progress.incomplete && call.settles_after_round) return *progress.incomplete;
     if (!progress.any_connected && is_cancelled()) {
       return Error{ErrorKind::kCancelled, "cancelled", "cancelled by the caller"};
     }

@@ -371,7 +371,14 @@ Result<ListResult> Client::stream(const ListOptions& options, const ItemSink& si
 }
 
 Result<ClusterStatus> Client::status() {
-  auto response = impl_->run(read_call(kApi + "/cluster/status"));
+  Call call = read_call(kApi + "/cluster/status");
+  // A new or wiped node knows nothing of the cluster, but it can say why.
+  call.is_incomplete = [](const HttpResponse& http) {
+    const auto found = parse_status(http.body);
+    return found && found->members.empty();
+  };
+  call.settles_after_round = true;
+  auto response = impl_->run(call);
   if (!response) return response.error();
   auto status = parse_status(response->http.body);
   if (!status) return malformed(*response, "cluster status");

@@ -63,3 +63,13 @@ def test_displaced_writes_go_to_the_next_leader():
         leader.resume()
         equal([connection.getresponse().status for connection in connections], [200] * 6)
         equal(leader.kv.Range(key=b"k").kvs[0].version, 5)
+
+
+def test_an_unanswered_renewal_may_be_repeated():
+    with Cluster(2) as cluster:
+        node = cluster.followers()[0]
+        lease = node.lease.LeaseGrant(TTL=600).ID
+        cluster.leader().pause()
+        for method, path in ("POST", f"leases/{lease}/keepalive"), ("GET", "leases"):
+            status, body = node.http(method, f"/api/v1/{path}?timeout=100ms")
+            equal((status, json.loads(body)["error"]["retryable"]), (503, True))

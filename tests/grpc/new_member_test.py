@@ -9,6 +9,7 @@ import threading
 
 from harness import Cluster, Stream, equal, fails, free_port, prefix, wait_for
 from harness.relay import Relay
+from keyspaces.spaces import client
 from native_test import SERVICE, failure
 from replacement import get, members, start
 
@@ -60,6 +61,9 @@ def test_a_wiped_node_refuses():
         wipe(node)
         check_all_apis_refuse(node)
         assert b"wiped" in node.http("GET", "/api/v1/kv/old")[1]
+        assert "wiped" in client(node, "member", "list", code=3)
+        listed = json.loads(client(node, "member", "list", "--format=json", others=[cluster.leader()]))
+        equal(len(listed["members"]), 3)
         for _ in range(6):
             equal(cluster.etcdctl("get", "old", "--consistency=s"), "old\nv\n")
             cluster.etcdctl("put", "new", "v")

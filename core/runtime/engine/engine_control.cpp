@@ -128,6 +128,10 @@ struct ControlRequest {
     Engine& engine = frontend->engine();
     if (verb == "health") adjust_health(engine.gate(), is_anonymous, &outcome);
     if (verb == "cluster.status" && from_plugin) add_gate_status(engine.gate(), &outcome);
+    // Clients do not repeat a request of unknown outcome, but these are safe to repeat.
+    const bool is_reading = std::ranges::count(kReadingVerbs, Bytes(verb)) != 0;
+    if (outcome.code == Code::kIndeterminate && (is_reading || verb == "lease.keepalive"))
+      outcome = {Code::kTimeout, "the leader did not respond: try again", {}};
     std::shared_ptr<const NodeView> view = engine.view();
     kvs_result r =
         make_result(outcome.code, outcome.message, {view ? view->term : raft::Term{}, {}},
@@ -135,8 +139,7 @@ struct ControlRequest {
     r.revision = revision_of(verb, outcome, engine.parts().machine->revision());
     r.json = plugin::to_slice(outcome.json);
     if (outcome.code == Code::kIndeterminate) r.committed = KVS_COMMITTED_UNKNOWN;
-    if (outcome.code == Code::kOk && std::ranges::count(kReadingVerbs, Bytes(verb)) == 0)
-      r.committed = KVS_COMMITTED_YES;
+    if (outcome.code == Code::kOk && !is_reading) r.committed = KVS_COMMITTED_YES;
     engine.reads().release(0);
     audit.finish(r);
     done(user, &r);
