@@ -191,7 +191,9 @@ void add_warnings(Config* c) {
       c->warnings.push_back(
           "API " + api.name + " listens on " + api.listen +
           " without TLS: anyone who can reach it can read and change everything, unless auth is "
-          "on, and then passwords from other machines are refused");
+          "on, and then " +
+          (c->auth.allow_plaintext ? "passwords cross the network unencrypted"
+                                   : "passwords from other machines are refused"));
     }
   }
 }

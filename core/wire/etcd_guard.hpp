@@ -6,6 +6,7 @@ namespace kvstore::wire {
 inline constexpr const char* kEtcdGuardName = "member";
 inline constexpr const char* kEtcdGuardText =
     "This directory belongs to kvstore. etcd cannot read it, and would start without any keys.\n"
-    "This file prevents that. To return to etcd, see 'The way back' in docs/from-etcd.md.\n";
+    "This file prevents that, so keep it. To return to etcd, see 'In place' or 'The way back' in "
+    "docs/from-etcd.md.\n";
 
 }  // namespace kvstore::wire

@@ -112,6 +112,7 @@ def test_a_joining_node_refuses_until_it_has_caught_up():
                     leader.kv.Put(key=b"other")
                     return stream.receive().events[0]
             equal(wait_for("a watch", first_event).kv.key, b"other")
+            equal(len(leader.cluster.MemberRemove(ID=int(node.status()["node"]["id"], 16)).members), 1)
 
 
 def test_the_first_request_waits_for_a_new_cluster():

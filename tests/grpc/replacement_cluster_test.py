@@ -67,7 +67,9 @@ def test_auth_without_tls():
 def test_auth_status_needs_no_user():
     with members() as (node,):
         start(node)
-        node.etcdctl("user", "add", "root:secret")
+        node.etcdctl("user", "add", "root", "--no-password")
+        assert "user passwd root" in node.etcdctl("auth", "enable", ok=False)
+        node.auth.UserChangePassword(name="root", password="secret")
         node.etcdctl("auth", "enable")
         assert node.auth.AuthStatus().enabled
         assert '"enabled":true' in get(node.grpc_port, "/v3/auth/status", b"{}")[1]

@@ -146,7 +146,9 @@ void AuthVerbs::step(const JobPtr& job) {
 
   const std::optional<std::string> password = auth::new_password(control.verb, control.json);
   if (password && !job->secure && !gate_->options().allows_plaintext) {
-    return finish(job, {Code::kUnauthenticated, "a password needs an encrypted connection: use TLS",
+    return finish(job, {Code::kUnauthenticated,
+                        "a password needs an encrypted connection: use TLS, or set "
+                        "auth.allow_plaintext on the nodes",
                         Reason::kTlsRequired});
   }
   if (password && job->password_hash.empty()) {
@@ -250,9 +252,10 @@ Status AuthVerbs::check_turning_on(const kv::auth::Rules& rules, bool force) con
   }
   if (peers_tls_required_ || force || gate_->options().allows_plaintext) return Status();
   return {Code::kConflict,
-          "anyone who can reach the Raft port could bypass auth: set tls.peers to 'required', or "
-          "use 'force'; kvstore-etcd needs https:// peer URLs and --peer-trusted-ca-file, or "
-          "KVSTORE_SET=auth.allow_plaintext=true"};
+          "anyone who can reach the Raft port could bypass auth: set tls.peers to 'required' (in "
+          "kvstore-etcd: https:// peer URLs and --peer-trusted-ca-file). To accept the risk, use "
+          "'force', "
+          "or start the nodes with KVSTORE_SET=auth.allow_plaintext=true"};
 }
 
 void AuthVerbs::finish(const JobPtr& job, const Status& status, std::string json) {

@@ -101,7 +101,10 @@ Identified Authenticator::identify(const kv::auth::Rules& rules, const kvs_call&
   if (text.empty()) return identify_principal(rules, plugin::to_bytes(call.principal));
   const std::optional<Bytes> basic = sdk::after_scheme(text, "basic");
   if (basic && (call.flags & KVS_CALL_SECURE) == 0 && !parts_.allows_plaintext) {
-    return unidentified("a password needs an encrypted connection: use TLS", Reason::kTlsRequired);
+    return unidentified(
+        "a password needs an encrypted connection: use TLS, or set auth.allow_plaintext on the "
+        "nodes",
+        Reason::kTlsRequired);
   }
   const Bytes address = plugin::to_bytes(call.remote_address);
   const Bytes host = basic ? client_host(address) : Bytes();

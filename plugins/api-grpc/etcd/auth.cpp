@@ -88,8 +88,14 @@ Task<> auth_enable(Call& call, const pb::AuthEnableRequest&, pb::AuthEnableRespo
   }
   // After the second text, etcdctl creates the role and tries again.
   const bool lacks_user = co_await fails_with(call, "auth.user.get", root, "user_not_found");
-  throw precondition_error(lacks_user ? "root user does not exist"
-                                      : "root user does not have root role");
+  if (lacks_user) throw precondition_error("root user does not exist");
+  const json user = co_await control(call, "auth.user.get", root);
+  const json& roles = user.at("roles");
+  if (std::find(roles.begin(), roles.end(), kRootName) == roles.end())
+    throw precondition_error("root user does not have root role");
+  throw Status(
+      Code::kFailedPrecondition,
+      "root could not log in: run 'etcdctl user passwd root', or set up client certificates");
 }
 
 Task<> auth_disable(Call& call, const pb::AuthDisableRequest&, pb::AuthDisableResponse* response) {

@@ -119,7 +119,12 @@ Task<> member_remove(Call& call, const pb::MemberRemoveRequest& request,
                      pb::MemberRemoveResponse* response) {
   ClusterView cluster = co_await view_cluster_linearizably(call);
   nlohmann::json change = new_change(call);
-  change["node_id"] = require_member(&cluster, request.id()).name;
+  // The log advises removing a wiped member, and names it by its node's id.
+  uint64_t id = request.id();
+  for (const auto& [listed_id, member] : cluster.members) {
+    if (member.node_id == request.id()) id = listed_id;
+  }
+  change["node_id"] = require_member(&cluster, id).name;
   try {
     co_await control(call, "cluster.remove", change);
   } catch (const EngineError& error) {
@@ -129,7 +134,7 @@ Task<> member_remove(Call& call, const pb::MemberRemoveRequest& request,
     throw etcd_error(Code::kFailedPrecondition,
                      "re-configuration failed due to not enough started members");
   }
-  cluster.members.erase(request.id());
+  cluster.members.erase(id);
   describe_members(call, cluster, response);
 }
 

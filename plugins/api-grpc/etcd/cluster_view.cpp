@@ -12,6 +12,7 @@ namespace {
 MemberView to_member_view(const nlohmann::json& member, const std::string& api_name) {
   MemberView view;
   view.name = member.value("node_id", "");
+  view.node_id = std::stoull(member.value("id", "0"), nullptr, 16);
   view.peer_address = member.value("address", "");
   if (member.contains("api_addresses"))
     view.client_address = member["api_addresses"].value(api_name, "");

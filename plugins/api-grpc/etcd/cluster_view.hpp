@@ -14,6 +14,7 @@ struct MemberView {
   std::string name;  // a placeholder for a pending member that was added by address
   std::string peer_address;
   std::string client_address;  // empty: unknown
+  uint64_t node_id = 0;        // as in the log; clients know an added member by another id
   bool is_pending = false;
   bool is_voter = false;
   // A member that will be promoted automatically is neither a voter nor a learner.

@@ -42,7 +42,7 @@ Task<> read_linearizably(Call& call) {
   }
 }
 
-constexpr const char* kNotCaughtUp = "MEMBER NOT READY: it has never been up to date";
+constexpr const char* kNotCaughtUp = "MEMBER NOT READY: it has never been up to date; see its log";
 
 // Why each check fails, in etcd's words.  Empty: it passes, or it was not run.
 struct Problems {
