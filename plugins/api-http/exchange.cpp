@@ -188,7 +188,14 @@ void Exchange::refuse(const ApiError& error) {
   cancel();
 }
 
+void Exchange::count_part(std::string_view route, const Response& part) {
+  if (is_cancelled()) return;
+  has_counted_parts_ = true;
+  service_.count_part(admission_, route, part);
+}
+
 void Exchange::count() {
+  if (has_counted_parts_) return;
   if (status_ != 0) service_.count(admission_, std::exchange(status_, 0), error_code_);
 }
 

@@ -47,6 +47,9 @@ class Exchange final : public api::Call {
   // ---- For handlers
 
   void respond(Response response);
+  // Counts `part` in the metrics as a request of this route. The request itself then does not
+  // count.
+  void count_part(std::string_view route, const Response& part);
   // Runs `fn`, on the work pool if the body is so large that parsing it would delay others.
   Task<> parse(std::function<void()> fn);
   // Replaces Request::body with the next piece of a body that is not complete.
@@ -91,6 +94,7 @@ class Exchange final : public api::Call {
   Admission admission_;
   std::optional<Response> unsent_;  // of begin_response()
   bool is_watch_ = false;
+  bool has_counted_parts_ = false;
   int status_ = 400;  // for the metrics; 0: not to be counted
   std::string error_code_ = "client_gone";
 };

@@ -282,6 +282,11 @@ void Service::count(const Admission& admission, int http_status, const std::stri
   metrics_.count(admission.route, http_status, error_code, host.now_ns() - admission.started_ns);
 }
 
+void Service::count_part(const Admission& admission, std::string_view route, const Response& part) {
+  metrics_.count(&*std::ranges::find(router_.routes(), route, &Route::name), part.status,
+                 part.error_code, host.now_ns() - admission.started_ns);
+}
+
 void Service::fetch_status() {
   const uint64_t now = host.now_ns();
   uint64_t after = next_fetch_ns_.load(std::memory_order_relaxed);

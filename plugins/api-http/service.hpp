@@ -44,6 +44,7 @@ class Service final : public Context {
   void send(const Admission& admission, Response response, net::HttpSession* session);
   // Records a response in the metrics. `error_code` is empty on success.
   void count(const Admission& admission, int http_status, const std::string& error_code);
+  void count_part(const Admission& admission, std::string_view route, const Response& part);
 
  private:
   // A string that is set once and can then be read by any thread.

@@ -1,7 +1,8 @@
-// PUT and DELETE as transactions: the conditional headers become compares.
+// PUT and DELETE as transactions, alone or several in one request. Conditions become compares.
 #include "api/writes.hpp"
 #include "handlers/kv_common.hpp"
 #include "handlers/routes.hpp"
+#include "handlers/txn_document.hpp"
 #include "text/etag.hpp"
 #include "text/json_text.hpp"
 #include "text/put_body.hpp"
@@ -207,6 +208,73 @@ Task<> handle_delete(Context& context, const Request& request, Exchange& exchang
   exchange.respond(std::move(response));
 }
 
+// The transaction equals that of a PUT or a DELETE, so that either can repeat this write.
+Task<> run_write(Exchange& exchange, kvs_call call, const SeparateWrite& write, Response* out) {
+  const bool is_put = write.op.type->has_value;
+  api::KeyTxn key_txn(write.op.to_abi(), /*reads_back=*/is_put);
+  if (write.if_mod_revision) key_txn.require_revision(*write.if_mod_revision);
+  if (write.if_absent) key_txn.require_absent();
+  call.request_id = sdk::slice(write.request_id);
+  call.request_revision = write.request_revision;
+  const auto take = [&](const kvs_result& result) {
+    *out = (is_put ? put_response : delete_response)(result, write.op.range.key, false);
+  };
+  const kvs_txn txn = key_txn.get();
+  try {
+    co_await transact(exchange, call, txn, std::ref(take));
+  } catch (const EngineError& error) {
+    *out = error_response(api::error_of(error));
+  }
+}
+
+Response join_responses(const std::vector<Response>& parts) {
+  Response all;
+  all.body = "{\"results\":[";
+  for (const Response& part : parts) {
+    if (part.status != 200) all.status = 207;
+    all.revision = std::max(all.revision, part.revision);
+    all.term = std::max(all.term, part.term);
+    all.body.append("{\"status\":").append(std::to_string(part.status)).push_back(',');
+    all.body.append(part.body, 1).back() = ',';  // without its opening brace and its newline
+  }
+  all.body.back() = ']';
+  all.body.append("}\n");
+  return all;
+}
+
+// A page of another origin can send neither type without a preflight.
+void check_writes_head(const Context&, const Request& request) {
+  if (request.is_json() || request.header("Content-Type") == "application/octet-stream") return;
+  throw ApiError(415, "unsupported_media_type",
+                 "the Content-Type must be application/json or application/octet-stream");
+}
+
+Task<> handle_writes(Context& context, const Request& request, Exchange& exchange) {
+  const kvs_call call = make_call(context, request, Params(request.query, {}));
+  if (!request_id_of(request).empty() || call.request_revision != 0)
+    throw bad_request("give each operation its own idempotency_key and idempotency_revision");
+  std::vector<SeparateWrite> writes;
+  const auto parse = [&] {
+    writes = parse_writes_document(request.body, !request.is_json(), context.config);
+  };
+  co_await exchange.parse(parse);
+  std::vector<Response> parts(writes.size());
+  std::vector<Task<>> running;
+  running.reserve(writes.size());
+  for (size_t i = 0; i < writes.size(); ++i)
+    running.push_back(run_write(exchange, call, writes[i], &parts[i]));
+  co_await when_all(&running);
+  if (!exchange.may_have_written()) {
+    // A client at the wrong node, without a user or without a leader gets one error for all writes.
+    if (const auto error = context.misdirection(request.keyspace, request.group)) throw *error;
+    if (parts[0].status == 401 || parts[0].status == 503)
+      co_return exchange.respond(std::move(parts[0]));
+  }
+  for (size_t i = 0; i < writes.size(); ++i)
+    exchange.count_part(writes[i].op.type->has_value ? "kv_put" : "kv_delete", parts[i]);
+  exchange.respond(join_responses(parts));
+}
+
 }  // namespace
 
 void add_kv_write_routes(Router* router) {
@@ -216,6 +284,10 @@ void add_kv_write_routes(Router* router) {
   put.check_head = check_put_head;
   router->add(put);
   router->add({Method::kDelete, "/api/v1/kv/*", RouteClass::kData, "kv_delete", handle_delete});
+  Route writes{Method::kPost, "/api/v1/writes", RouteClass::kData, "writes", handle_writes};
+  writes.body_bytes_max = kInlineBodyBytesMax;
+  writes.check_head = check_writes_head;
+  router->add(writes);
 }
 
 }  // namespace kvstore::http

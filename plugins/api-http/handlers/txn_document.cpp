@@ -8,6 +8,7 @@
 
 #include "handlers/kv_common.hpp"
 #include "text/flat_lists.hpp"
+#include "text/idempotency_key.hpp"
 #include "text/scalar.hpp"
 
 namespace kvstore::http {
@@ -296,6 +297,32 @@ BatchOp take_batch_op(FlatObject& object, const Config& config) {
   return out;
 }
 
+// `values` has the raw values that follow the document.
+SeparateWrite take_separate_write(FlatObject& object, const Config& config,
+                                  std::string_view* values) {
+  const auto bytes = object.take_unsigned("value_bytes");
+  if (bytes) {
+    if (object.has("value") || object.has("text"))
+      throw object.error("value_bytes", "cannot be combined with value or text");
+    if (*bytes > values->size()) throw object.error("value_bytes", "exceeds the rest of the body");
+    object.add("text", {JsonScalar::Kind::kString, std::string(values->substr(0, *bytes))});
+    values->remove_prefix(*bytes);
+  }
+  const auto id = object.take_string("idempotency_key");
+  if (id && parse_idempotency_key(*id) != id) {
+    throw object.error("idempotency_key",
+                       "must be 1 to 128 characters of visible ASCII, without commas and quotes");
+  }
+  const auto revision = object.take_unsigned("idempotency_revision");
+  if (revision == uint64_t{0}) throw object.error("idempotency_revision", "must be 1 or greater");
+  SeparateWrite write{take_batch_op(object, config), id.value_or(""), revision.value_or(0)};
+  if (!write.op.writes()) throw object.error("op", "must be put or delete");
+  if (write.op.flags != 0) throw bad_request(object.path() + ": prev and keys_only need /batch");
+  if (write.op.value.size() > config.max_value_bytes)
+    throw too_large(object.path() + ".value", config.max_value_bytes, "max_value_bytes");
+  return write;
+}
+
 }  // namespace
 
 const OpType* find_op_type(std::string_view name) {
@@ -358,6 +385,20 @@ std::vector<BatchOp> parse_batch_document(std::string_view body, const Config& c
   parse_flat_lists(body, {{"operations", config.max_batch_operations, [&](FlatObject object) {
                              out.push_back(take_batch_op(object, config));
                            }}});
+  if (out.empty()) throw bad_request("operations: at least one is required");
+  return out;
+}
+
+std::vector<SeparateWrite> parse_writes_document(std::string_view body, bool has_raw_values,
+                                                 const Config& config) {
+  std::vector<SeparateWrite> out;
+  const size_t end = has_raw_values ? std::min(body.find('\n'), body.size()) : body.size();
+  std::string_view values = body.substr(std::min(end + 1, body.size()));
+  const auto add = [&](FlatObject object) {
+    out.push_back(take_separate_write(object, config, &values));
+  };
+  parse_flat_lists(body.substr(0, end), {{"operations", kSeparateWritesMax, add}});
+  if (!values.empty()) throw bad_request("the body continues after the last value");
   if (out.empty()) throw bad_request("operations: at least one is required");
   return out;
 }

@@ -1,4 +1,4 @@
-// Parses the JSON bodies of POST /txn and POST /batch. docs/http-api.md describes the fields.
+// Parses the JSON bodies of POST /txn, /batch and /writes. docs/http-api.md describes the fields.
 #pragma once
 
 #include <cstdint>
@@ -81,6 +81,13 @@ struct BatchOp {
   api::BatchOp to_abi() const { return {op.to_abi(), if_mod_revision, if_absent}; }
 };
 
+// A put or a delete of POST /writes.
+struct SeparateWrite : BatchOp {
+  std::string request_id;         // empty: none
+  uint64_t request_revision = 0;  // 0: none
+};
+inline constexpr uint64_t kSeparateWritesMax = 64;
+
 // The result borrows the strings of `specs`.
 template <typename Spec>
 auto to_abi(const std::vector<Spec>& specs) {
@@ -90,9 +97,12 @@ auto to_abi(const std::vector<Spec>& specs) {
   return out;
 }
 
-// Both throw ApiError(400) with a message that starts with the path of the invalid field, such as
+// These throw ApiError(400) with a message that starts with the path of the invalid field, such as
 // "then[3].value". They throw ApiError(413) for a value larger than kInlineValueBytesMax.
 TxnDocument parse_txn_document(std::string_view body, const Config& config);
 std::vector<BatchOp> parse_batch_document(std::string_view body, const Config& config);
+// With `has_raw_values`, the document is the first line, and the values follow it.
+std::vector<SeparateWrite> parse_writes_document(std::string_view body, bool has_raw_values,
+                                                 const Config& config);
 
 }  // namespace kvstore::http

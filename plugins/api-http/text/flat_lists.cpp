@@ -9,7 +9,7 @@ namespace {
 
 // More fields than any valid object has. Bounds the cost of the linear lookups.
 constexpr size_t kListFieldsMax = 32;
-constexpr size_t kUsualFieldCount = 4;
+constexpr size_t kUsualFieldCount = 6;
 // Length limit for an unknown name in a message.
 constexpr size_t kShownNameBytesMax = 64;
 

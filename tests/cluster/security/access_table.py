@@ -54,6 +54,7 @@ API = {
     "DELETE /kv": Row(WRITE, lambda s: {"path": "/kv?prefix=" + s.key().decode()}),
     "POST /txn": Row(WRITE, sends({"then": [PUT_OPERATION]})),
     # A user without the permission gets 207, with 403 for each operation.
+    "POST /writes": Row(WRITE, sends({"operations": [PUT_OPERATION, PUT_OPERATION | {"key": "k/x"}]})),
     "POST /batch": Row(WRITE, sends({"operations": [PUT_OPERATION, PUT_OPERATION | {"key": "k/x"}]})),
     "GET /history": Row(READ, at("/history?prefix=k/")),
     "GET /watch": Row(READ, at("/watch?prefix=k/&from_revision=1&wait=1m")),
