@@ -14,7 +14,8 @@ TOOLS = ROOT / "build-lint"
 CLANG_FORMAT = "14.0.6"  # each version formats differently
 RUFF = "0.17.8"
 # For bindings/python: what it imports, and a mypy that understands them.
-PYTHON_PACKAGES = ["aiohttp==3.14.5", "pytest==9.2.0", "mypy==2.5.0"]
+HTTPTOOLS = "httptools==0.9.0"
+PYTHON_PACKAGES = [HTTPTOOLS, "pytest==9.2.0", "mypy==2.5.0"]
 GO = "go1.26.8"
 STATICCHECK = "v0.8.2"
 

@@ -1,146 +1,113 @@
-"""The blocking client.  It runs the asyncio client on a thread, which also renews the leases."""
-import asyncio
+"""The blocking client.  It runs the code of the asyncio client without an event loop."""
 import atexit
 import inspect
 import os
-import queue
-import selectors
 import sys
-import threading
 import weakref
-from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, AsyncExitStack, contextmanager
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterator
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager, suppress
 from functools import update_wrapper
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from ._blocks import F, needs_with
 from ._client import AsyncClient
-from ._leases import AsyncLease, AsyncLock
+from ._errors import KvstoreError
+from ._leases import AsyncLease
+from ._locks import AsyncLock
 from ._options import Options
-from ._types import Item, Value
+from ._scope import Signal
+from ._threads import Threads, complete
+from ._types import Change, Item, Prefix, Value
 from ._view import AsyncView
+from ._watch import Watcher
 
 P = ParamSpec("P")
 T = TypeVar("T")
 W = TypeVar("W")
 
 
-class _Threads(ThreadPoolExecutor):
-    """Resolves names and reads files.  A real pool stops when the main thread returns."""
+class _Process:
+    """A client in one process.  It is closed when nothing uses it any more."""
 
-    def submit(self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
-        def run() -> None:
-            try:
-                future.set_result(work(*args, **kwargs))
-            except Exception as error:
-                future.set_exception(error)
+    def __init__(self, options: Options) -> None:
+        self.runtime = Threads()
+        self.client = AsyncClient._on(self.runtime, options)
+        _open_clients[self.client] = self.runtime
+        weakref.finalize(self, _close, self.client).atexit = False
 
-        future: Future[T] = Future()
-        future.set_running_or_notify_cancel()
-        threading.Thread(target=run, daemon=True).start()
-        return future
-
-
-class _Loop:
-    """The event loop of all blocking clients in a process."""
-
-    def __init__(self) -> None:
-        # A forked child shares an epoll instance, and would remove the parent's sockets from it.
-        selector = getattr(selectors, "PollSelector", selectors.SelectSelector)()
-        self._loop, self._pid = asyncio.SelectorEventLoop(selector), os.getpid()
-        self._loop.set_default_executor(_Threads())
-        self.clients: set[AsyncClient] = set()
-        self._thread = threading.Thread(target=self._loop.run_forever, name="kvstore", daemon=True)
-        self._thread.start()
-
-    def is_usable(self) -> bool:
-        return self._pid == os.getpid() and not sys.is_finalizing()
-
-    def check(self) -> None:
-        if not self.is_usable():
-            raise RuntimeError("this object belongs to another process, or to one that is exiting")
-
-    def run(self, work: Awaitable[T]) -> T:
-        finished: queue.SimpleQueue[asyncio.Future[T]] = queue.SimpleQueue()
-        started: list[asyncio.Future[T]] = []
-        self.check()
-        if threading.current_thread() is self._thread:
-            raise RuntimeError("a finalizer or a log handler must not call the blocking client")
-
-        def start() -> None:
-            started.append(asyncio.ensure_future(work))
-            started[0].add_done_callback(finished.put)
-
-        self._loop.call_soon_threadsafe(start)
+    def run(self, method: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        self.runtime.check()
+        hooks = sys.get_asyncgen_hooks()
+        if not hooks.firstiter:
+            return complete(method(*args, **kwargs))
         try:
-            task = finished.get()
-        except BaseException:  # from a signal handler; let the task leave the queue of its lock
-            self._loop.call_soon_threadsafe(lambda: started[0].cancel())
-            if not (started and started[0].done()):
-                finished.get()
-            raise
-        return task.result()
+            sys.set_asyncgen_hooks(None, None)  # the caller's event loop must not adopt our generators
+            return complete(method(*args, **kwargs))
+        finally:
+            sys.set_asyncgen_hooks(*hooks)
 
-    def iterate(self, items: AsyncGenerator[T, None]) -> Iterator[T]:
-        # The loop closes a generator that is dropped, if its iteration began there.
-        async def step() -> T:
-            return await anext(items)
-
+    def iterate(self, items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
         try:
             while True:
-                yield self.run(step())
+                yield self.run(items.__anext__)
         except StopAsyncIteration:
             return
-
-    def clean_up(self, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Like run(), but the garbage collector may call it on any thread."""
-        if threading.current_thread() is self._thread:
-            asyncio.run_coroutine_threadsafe(work(), self._loop)
-        elif self.is_usable():
-            self.run(work())
-
-    def drop(self, client: AsyncClient) -> None:
-        if self.is_usable():
-            self.clients.discard(client)
-            asyncio.run_coroutine_threadsafe(client.close(), self._loop)
+        finally:
+            if self.runtime.is_usable():
+                self.run(items.aclose)
 
 
-# By process, because a fork copies no threads.
-_loops: dict[int, _Loop] = {}
-_mutexes: dict[int, threading.Lock] = {}
+_open_clients: dict[AsyncClient, Threads] = {}
+
+
+def _close(client: AsyncClient) -> None:
+    if (runtime := _open_clients.pop(client, None)) and runtime.is_usable():
+        complete(client.close())
 
 
 @atexit.register
-def _close_clients() -> None:
-    for loop in _loops.values():
-        for client in loop.clients.copy():
-            loop.clean_up(client.close)
+def _close_all() -> None:
+    for client in _open_clients.copy():
+        _close(client)
 
 
 class Lease:
     """A lease that is renewed in the background.  Its end deletes the keys that were put with it."""
 
-    def __init__(self, loop: _Loop, lease: AsyncLease) -> None:
-        self._loop, self._lease = loop, lease
+    def __init__(self, process: _Process, lease: AsyncLease) -> None:
+        self._process, self._lease = process, lease
         self.id = lease.id
         """Pass this to `put()`."""
 
     @property
     def held(self) -> bool:
         """False once it was lost or released.  It never becomes true again."""
-        return self._loop.is_usable() and self._lease.held
+        return self._process.runtime.is_usable() and self._lease.held
 
     def wait_lost(self, timeout: float | None = None) -> bool:
         """Waits until it is lost or released.  Returns False if it is still held at the timeout."""
-        return self._loop.run(self._lease.wait_lost(timeout))
+        return self._process.run(self._lease.wait_lost, timeout)
+
+    def release(self) -> bool:
+        """Revokes it.  Returns False if it had been lost before.
+
+        A further call only repeats the result, also after a `with` block.  In an outage, the lease expires.
+        """
+        return complete(self._lease.release())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.release()
 
 
 class Lock(Lease):
     """A lock that is held, or an election that was won.  It has `key`, `fencing_token` and `guard`."""
 
-    def __init__(self, loop: _Loop, lock: AsyncLock) -> None:
-        super().__init__(loop, lock)
+    def __init__(self, process: _Process, lock: AsyncLock) -> None:
+        super().__init__(process, lock)
+        self._lock = lock
         self.key = lock.key
         """The holder's key."""
         self.fencing_token = lock.fencing_token
@@ -148,31 +115,78 @@ class Lock(Lease):
         self.guard = lock.guard
         """A condition for transactions that holds only while the lock does."""
 
+    def proclaim(self, value: Value) -> None:
+        """Replaces the value that `leader()` returns.  Raises `LeaseNotFoundError` if the lock is lost."""
+        self._process.run(self._lock.proclaim, value)
+
 
 class View:
     """A copy of the keys with a prefix that follows their changes.  See `AsyncView`."""
 
-    def __init__(self, loop: _Loop, view: AsyncView) -> None:
-        self._loop, self._view = loop, view
+    def __init__(self, process: _Process, view: AsyncView) -> None:
+        self._process, self._view = process, view
 
     @property
     def revision(self) -> int:
         """The revision of the latest change, or of the latest complete read."""
         return self._view.revision
 
+    @property
+    def disconnected_for(self) -> float | None:
+        """None while it follows the cluster.  Otherwise the time since it was last known to do so."""
+        self._process.runtime.check()
+        return self._view.disconnected_for
+
     def get(self, key: str) -> Item | None:
         """Returns the item of a whole key, including the prefix, without a request."""
-        self._loop.check()
+        self._process.runtime.check()
         return self._view.get(key)
 
     def snapshot(self) -> dict[str, Item]:
         """Returns all items by key, at one revision."""
-        self._loop.check()
+        self._process.runtime.check()
         return self._view.snapshot()
 
     def updates(self) -> Iterator[dict[str, Item]]:
         """Yields a snapshot now, and after changes.  A slow reader skips to the newest state."""
-        return self._loop.iterate(self._view.updates())
+        return self._process.iterate(self._view.updates())
+
+
+class Watch(Generator[Change, None, None]):
+    """The changes of a watch.  Any thread may call `close()`, which ends the iteration."""
+
+    def __init__(self, client: "Client", keys: str | Prefix, start: int | None) -> None:
+        def changes() -> Generator[Change, None, None]:
+            process = client._connect()
+            caller = process.client._caller
+            try:
+                yield from process.iterate(Watcher(caller, caller.scope.until(closed), keys).changes(start))
+            except KvstoreError:
+                if not closed.is_set:
+                    raise
+
+        self._closed = closed = Signal()
+        self._changes = changes()
+
+    def send(self, value: None) -> Change:
+        if self._closed.is_set:
+            self.close()
+            raise StopIteration
+        return next(self._changes)
+
+    def throw(self, *error: Any) -> Change:
+        return self._changes.throw(*error)
+
+    def close(self) -> None:
+        self._closed.set(KvstoreError("the watch is closed", "closed"))
+        with suppress(ValueError):  # another thread is waiting in it, and now ends it
+            self._changes.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
 
 
 def _described_as(method: Callable[..., Any], wrapper: F) -> F:
@@ -182,33 +196,40 @@ def _described_as(method: Callable[..., Any], wrapper: F) -> F:
     return wrapper
 
 
-def _call(method: Callable[Concatenate[AsyncClient, P], Awaitable[T]],
+def _call(method: Callable[Concatenate[AsyncClient, P], Awaitable[T]], *, iterates: bool = False,
           ) -> Callable[Concatenate["Client", P], T]:
     def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
-        loop, client = self._connect()
-        return loop.run(method(client, *args, **kwargs))
+        process = self._connect()
+        if iterates:
+            return process.run(method, process.client, *args, **kwargs)
+        return complete(method(process.client, *args, **kwargs))
     return _described_as(method, call)
 
 
 def _iterator(method: Callable[Concatenate[AsyncClient, P], AsyncGenerator[T, None]],
               ) -> Callable[Concatenate["Client", P], Iterator[T]]:
     def iterate(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
-        loop, client = self._connect()
-        yield from loop.iterate(method(client, *args, **kwargs))
+        process = self._connect()
+        yield from process.iterate(method(process.client, *args, **kwargs))
     return _described_as(method, iterate)
 
 
 def _block(method: Callable[Concatenate[AsyncClient, P], AbstractAsyncContextManager[T]],
-           wrapper: Callable[[_Loop, T], W],
+           wrapper: Callable[[_Process, T], W],
            ) -> Callable[Concatenate["Client", P], AbstractContextManager[W]]:
     @contextmanager
     def block(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Iterator[W]:
-        loop, client = self._connect()
-        stack = AsyncExitStack()
+        process = self._connect()
+        manager = method(process.client, *args, **kwargs)
+        entered = process.run(manager.__aenter__)
         try:
-            yield wrapper(loop, loop.run(stack.enter_async_context(method(client, *args, **kwargs))))
+            yield wrapper(process, entered)
         finally:
-            loop.clean_up(stack.aclose)
+            try:
+                complete(manager.__aexit__(None, None, None))
+            finally:
+                if isinstance(entered, AsyncLease):  # in case a signal has interrupted that
+                    entered._begin_revocation()
     return needs_with(_described_as(method, block))
 
 
@@ -219,18 +240,10 @@ class Client(Options):
     """
 
     def _start(self) -> None:
-        self._clients: dict[int, tuple[_Loop, AsyncClient]] = {}
-        self._new_caller()  # checks the addresses
+        self._processes: dict[int, _Process] = {}
 
-    def _connect(self) -> tuple[_Loop, AsyncClient]:
-        if (pid := os.getpid()) not in self._clients:
-            with _mutexes.setdefault(pid, threading.Lock()):
-                if pid not in self._clients:
-                    loop = _loops[pid] = _loops.get(pid) or _Loop()
-                    loop.clients.add(client := AsyncClient._like(self))
-                    weakref.finalize(self, loop.drop, client).atexit = False
-                    self._clients[pid] = loop, client
-        return self._clients[pid]
+    def _connect(self) -> _Process:
+        return self._processes.get(pid := os.getpid()) or self._processes.setdefault(pid, _Process(self))
 
     def __enter__(self) -> Self:
         return self
@@ -240,32 +253,56 @@ class Client(Options):
 
     close = _call(AsyncClient.close)
     get = _call(AsyncClient.get)
+    snapshot = _call(AsyncClient.snapshot, iterates=True)
     put = _call(AsyncClient.put)
     delete = _call(AsyncClient.delete)
     count = _call(AsyncClient.count)
     txn = _call(AsyncClient.txn)
     batch = _call(AsyncClient.batch)
     upload = _call(AsyncClient.upload)
-    leader = _call(AsyncClient.leader)
+    leader = _call(AsyncClient.leader, iterates=True)
     list = _iterator(AsyncClient.list)
     download = _iterator(AsyncClient.download)
     history = _iterator(AsyncClient.history)
-    watch = _iterator(AsyncClient.watch)
     observe = _iterator(AsyncClient.observe)
     view = _block(AsyncClient.view, View)
     lease = _block(AsyncClient.lease, Lease)
     lock = _block(AsyncClient.lock, Lock)
     campaign = _block(AsyncClient.campaign, Lock)
 
-    def update(self, key: str, change: Callable[[Item | None], Value]) -> Item:
+    def watch(self, keys: str | Prefix, *, from_revision: int | None = None) -> Watch:
+        """Yields each change of a key or a prefix once and in order, also across outages.
+
+        By default it starts when the iteration does.  Raises `CompactedError` if changes are gone.
+        """
+        return Watch(self, keys, from_revision)
+
+    def open_watch(self, keys: str | Prefix, *, timeout: float | None = None) -> Watch:
+        """Like `watch()`, but it starts now: it has every change after this call."""
+        process = self._connect()
+        return Watch(self, keys, process.run(process.client._reads(timeout).revision) + 1)
+
+    def acquire(self, name: str, value: Value | None = None, *, ttl: float = 15,
+                timeout: float | None = None) -> Lock:
+        """Like `lock()`, but holds the lock until its `release()`."""
+        process = self._connect()
+        return Lock(process, process.run(process.client.acquire, name, value, ttl=ttl, timeout=timeout))
+
+    def try_lock(self, name: str, value: Value | None = None, *, ttl: float = 15) -> Lock | None:
+        """Like `acquire()`, but returns None if the lock is taken."""
+        process = self._connect()
+        lock = process.run(process.client.try_lock, name, value, ttl=ttl)
+        return Lock(process, lock) if lock else None
+
+    def update(self, key: str, change: Callable[[Item | None], Value], *, timeout: float | None = None) -> Item:
         """Stores what `change` returns for the current item, with the key's lease or full TTL.
 
         After a conflicting write, it calls `change` again.  An exception from it ends the update.
         """
-        loop, client = self._connect()
+        process = self._connect()
         conflicts = 0
         while True:
-            current = loop.run(client._latest(key))
-            if item := loop.run(client._replace(key, current, change(current), conflicts)):
+            current = process.run(process.client._latest, key, timeout)
+            if item := process.run(process.client._replace, key, current, change(current), conflicts, timeout):
                 return item
             conflicts += 1

@@ -12,6 +12,8 @@ class _Block:
         statement = "with" if hasattr(manager, "__enter__") else "async with"
         self._manager, self._is_used = manager, False
         self._advice = f"{name}() does nothing by itself: use `{statement} client.{name}(...) as x:`"
+        if name in ("lock", "campaign"):
+            self._advice += ", or `client.acquire(...)`"
 
     def _method(self, name: str) -> Any:
         self._is_used = True

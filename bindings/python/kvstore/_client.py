@@ -1,23 +1,29 @@
 """The client for asyncio.  The blocking client runs the same code."""
-import asyncio
 import builtins
 import os
 import socket
-import threading
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from math import inf
+from time import monotonic
 from typing import IO, Self
 
 from ._blocks import needs_with
-from ._caller import MIB, Call, pause, post
-from ._errors import (ConditionFailedError, KvstoreError, LeaseNotFoundError, error_of,
-                      unknown_outcome)
-from ._leases import AsyncLease, AsyncLock, read_queue, wait_for_queue
+from ._caller import Caller
+from ._errors import ConditionFailedError, error_of, unknown_outcome
+from ._leases import AsyncLease
+from ._locks import AsyncLock, read_queue, wait_for_queue
 from ._options import Options
-from ._reads import LINEARIZABLE, Reads, key_path
-from ._txn import Condition, Get, Operation, Result, TxnResult, compare_of, document_of, result_of
-from ._types import Change, Document, Item, Prefix, Value, duration, item_of, selector, value_bytes
+from ._reads import LINEARIZABLE, Reads
+from ._runtime import Runtime
+from ._scope import Lane, Scope
+from ._settings import check_timeout
+from ._tasks import Tasks
+from ._txn import Condition, Operation, Result, TxnResult, result_of
+from ._types import Change, Document, Item, Prefix, Snapshot, Value, item_of, selector, value_bytes
 from ._view import AsyncView
+from ._watch import Watcher
+from ._writes import attach_file, batch_call, conditions_of, delete_call, put_call, txn_call
 
 
 class AsyncClient(Options):
@@ -27,10 +33,13 @@ class AsyncClient(Options):
     """
 
     def _start(self) -> None:
-        self._caller = self._new_caller()
-        self._reads = Reads(self._caller)
-        self._waiting: set[AsyncLock] = set()
-        self._is_closing = False
+        self._caller = Caller(self._settings, Tasks())
+
+    @classmethod
+    def _on(cls, runtime: Runtime, options: Options) -> Self:
+        client = cls.__new__(cls)
+        client._caller, client._read = Caller(options._settings, runtime), options._read
+        return client
 
     async def __aenter__(self) -> Self:
         return self
@@ -40,85 +49,79 @@ class AsyncClient(Options):
 
     async def close(self) -> None:
         """Ends all calls, watches and views.  Leases and locks that are still held will expire."""
-        self._is_closing = True
-        await asyncio.gather(*(lock._abandon() for lock in self._waiting))
         await self._caller.close()
 
-    async def get(self, key: str, *, revision: int | None = None) -> Item | None:
+    async def get(self, key: str, *, revision: int | None = None, timeout: float | None = None) -> Item | None:
         """Returns a key's current version or that at `revision`, or None if it does not exist."""
-        return await self._reads.get(key, self._read | {"revision": revision})
+        return (await self._reads(timeout).get(key, self._read if revision is None else self._read | {"revision": revision}))[0]
+
+    async def snapshot(self, keys: str | Prefix, *, timeout: float | None = None) -> Snapshot:
+        """Returns the items of a key or a prefix with the store's revision, even if there are none."""
+        if isinstance(keys, Prefix):
+            return await self._reads(timeout).snapshot(keys.text, self._read)
+        item, revision = await self._reads(timeout).get(keys, self._read)
+        return Snapshot([item] if item else [], revision)
 
     async def put(self, key: str, value: Value, *, ttl: float | None = None, lease: int | None = None,
                   if_revision: int | None = None, if_absent: bool = False,
-                  idempotency_key: str | None = None) -> Item:
+                  idempotency_key: str | None = None, timeout: float | None = None) -> Item:
         """Stores a value, and returns the new version.
 
         The key is deleted after `ttl`, or when the lease with this id ends.  `if_revision` requires
         this `mod_revision`, and `if_absent` a new key; otherwise `ConditionFailedError` is raised.
         """
         data = value_bytes(value)
-
-        async def pieces() -> AsyncIterator[bytes]:
-            for offset in range(0, len(data), MIB):
-                yield data[offset:offset + MIB]
-
-        call = _put(key, len(data), ttl, lease, _conditions(if_revision, if_absent), idempotency_key)
-        call.body = data if len(data) <= MIB else pieces
-        return item_of(await self._caller.run(call), data)
+        call = put_call(key, data, ttl, lease, conditions_of(if_revision, if_absent), idempotency_key)
+        return item_of(await self._caller.run(call, self._scope(timeout)), data)
 
     async def delete(self, keys: str | Prefix, *, if_revision: int | None = None,
-                     idempotency_key: str | None = None) -> int:
+                     idempotency_key: str | None = None, timeout: float | None = None) -> int:
         """Deletes a key or a prefix, and returns the number of deleted keys."""
-        path, query = ("/kv", selector(keys)) if isinstance(keys, Prefix) else (key_path(keys), {})
-        call = Call("DELETE", path, query, headers=_conditions(if_revision),
-                    idempotency_key=_key_or_new(idempotency_key))
-        return int((await self._caller.run(call))["deleted"])
+        call = delete_call(keys, conditions_of(if_revision), idempotency_key)
+        return int((await self._caller.run(call, self._scope(timeout)))["deleted"])
 
-    async def update(self, key: str,
-                     change: Callable[[Item | None], Value | Awaitable[Value]]) -> Item:
+    async def update(self, key: str, change: Callable[[Item | None], Value | Awaitable[Value]], *,
+                     timeout: float | None = None) -> Item:
         """Stores what `change` returns for the current item, with the key's lease or full TTL.
 
         After a conflicting write, it calls `change` again.  An exception from it ends the update.
         """
         conflicts = 0
         while True:
-            value = change(current := await self._latest(key))
+            value = change(current := await self._latest(key, timeout))
             if isinstance(value, Awaitable):
                 value = await value
-            if item := await self._replace(key, current, value, conflicts):
+            if item := await self._replace(key, current, value, conflicts, timeout):
                 return item
             conflicts += 1
 
-    async def list(self, prefix: str | Prefix = "", *, revision: int | None = None,
-                   keys_only: bool = False, reverse: bool = False) -> AsyncGenerator[Item, None]:
+    async def list(self, prefix: str | Prefix = "", *, revision: int | None = None, keys_only: bool = False,
+                   reverse: bool = False, timeout: float | None = None) -> AsyncGenerator[Item, None]:
         """Yields the items with a prefix in the order of their keys, all from one revision."""
         query = {"prefix": _text(prefix), "revision": revision, "keys_only": _flag(keys_only),
                  "reverse": _flag(reverse)}
-        async for page in self._reads.pages("/kv", self._read | query):
+        reads = self._reads(timeout)
+        async for page in reads.pages("/kv", self._read | query):
             for item in page["items"]:
-                yield await self._reads.item(item, page["revision"])
+                yield await reads.item(item, page["revision"])
 
-    async def count(self, prefix: str | Prefix = "") -> int:
+    async def count(self, prefix: str | Prefix = "", *, timeout: float | None = None) -> int:
         """Returns the number of keys with a prefix."""
         query = self._read | {"prefix": _text(prefix), "count_only": "true"}
-        return int((await self._caller.run(Call("GET", "/kv", query)))["count"])
+        return int((await self._reads(timeout).run("/kv", query))["count"])
 
     async def txn(self, *, when: Iterable[Condition] = (), then: Iterable[Operation] = (),
-                  otherwise: Iterable[Operation] = (), idempotency_key: str | None = None) -> TxnResult:
+                  otherwise: Iterable[Operation] = (), idempotency_key: str | None = None,
+                  timeout: float | None = None) -> TxnResult:
         """Atomically runs `then` if all conditions hold, and `otherwise` if not."""
-        then, otherwise = [*then], [*otherwise]
-        document = {"compares": [*map(compare_of, when)],
-                    "then": [*map(document_of, then)], "else": [*map(document_of, otherwise)]}
-        done = await self._caller.run(
-            post("/txn", document, idempotency_key=_key_for([*then, *otherwise], idempotency_key)))
+        done = await self._caller.run(txn_call(when, [*then], [*otherwise], idempotency_key), self._scope(timeout))
         return TxnResult(done["succeeded"], done["revision"], [*map(result_of, done["results"])])
 
     async def batch(self, operations: Iterable[Operation], *,
-                    idempotency_key: str | None = None) -> builtins.list[Result]:
+                    idempotency_key: str | None = None, timeout: float | None = None) -> builtins.list[Result]:
         """Runs up to 1,000 operations on single keys.  Each may fail alone: check `Result.error`."""
         operations = [*operations]
-        call = post("/batch", {"operations": [*map(document_of, operations)]},
-                    idempotency_key=_key_for(operations, idempotency_key))
+        call = batch_call(operations, idempotency_key)
 
         def outcome(result: Document) -> Result:
             if "error" not in result or result["error"]["code"] == "not_found":
@@ -128,52 +131,32 @@ class AsyncClient(Options):
                 error = unknown_outcome(error, call.idempotency_key, call.revision)
             return Result([], error=error)
 
-        return [*map(outcome, (await self._caller.run(call))["results"])] if operations else []
+        return [*map(outcome, (await self._caller.run(call, self._scope(timeout)))["results"])] if operations else []
 
     async def upload(self, key: str, file: IO[bytes], *, ttl: float | None = None,
                      lease: int | None = None, if_revision: int | None = None, if_absent: bool = False,
-                     idempotency_key: str | None = None) -> Item:
+                     idempotency_key: str | None = None, timeout: float | None = None) -> Item:
         """Like `put()`, for the rest of a seekable binary file.  The result has no value."""
-        if not isinstance(file.read(0), bytes):
-            raise TypeError('the file must be binary: open it with "rb"')
-        start, end = file.tell(), file.seek(0, os.SEEK_END)
-        call = _put(key, end - start, ttl, lease, _conditions(if_revision, if_absent), idempotency_key)
-        position = threading.Lock()  # the read of a cancelled attempt may still be running
+        call = put_call(key, b"", ttl, lease, conditions_of(if_revision, if_absent), idempotency_key)
+        attach_file(call, file)
+        return item_of(await self._caller.run(call, self._scope(timeout)))
 
-        def read(offset: int) -> bytes:
-            with position:
-                file.seek(offset)
-                return file.read(min(MIB, end - offset))
-
-        async def pieces() -> AsyncIterator[bytes]:
-            offset = start
-            try:
-                while offset < end:
-                    if not (piece := await asyncio.to_thread(read, offset)):
-                        raise EOFError("the file has become shorter")
-                    offset += len(piece)
-                    yield piece
-            except Exception as error:
-                call.source_error = error
-                raise
-
-        call.body = pieces
-        return item_of(await self._caller.run(call))
-
-    def download(self, key: str, *, revision: int | None = None) -> AsyncGenerator[bytes, None]:
+    def download(self, key: str, *, revision: int | None = None,
+                 timeout: float | None = None) -> AsyncGenerator[bytes, None]:
         """Yields a value in pieces.  A missing key raises `KvstoreError` with the code "not_found"."""
-        return self._reads.download(key, self._read | {"revision": revision})
+        return self._reads(timeout).download(key, self._read | {"revision": revision})
 
-    async def history(self, keys: str | Prefix) -> AsyncGenerator[Change, None]:
+    async def history(self, keys: str | Prefix, *, timeout: float | None = None) -> AsyncGenerator[Change, None]:
         """Yields the retained changes of a key or a prefix, newest first."""
         replaced = None
-        async for page in self._reads.pages("/history", self._read | selector(keys)):
+        reads = self._reads(timeout)
+        async for page in reads.pages("/history", self._read | selector(keys)):
             for event in page["events"]:
                 # The version that a compaction kept is readable only at a later revision.
                 revision = event["revision"]
                 if revision < page["oldest_revision"]:
                     revision = replaced - 1 if replaced else page["revision"]
-                yield await self._reads.change(event, revision)
+                yield await reads.change(event, revision)
                 replaced = event["revision"]
 
     def watch(self, keys: str | Prefix, *,
@@ -182,27 +165,28 @@ class AsyncClient(Options):
 
         By default it starts when the iteration does.  Raises `CompactedError` if changes are gone.
         """
-        return self._reads.watch(keys, from_revision)
+        return Watcher(self._caller, self._caller.scope, keys).changes(from_revision)
+
+    async def open_watch(self, keys: str | Prefix, *, timeout: float | None = None) -> AsyncGenerator[Change, None]:
+        """Like `watch()`, but it starts now: it has every change after this call."""
+        return self.watch(keys, from_revision=await self._reads(timeout).revision() + 1)
 
     @needs_with
     @asynccontextmanager
-    async def view(self, prefix: str | Prefix) -> AsyncIterator[AsyncView]:
+    async def view(self, prefix: str | Prefix, *, timeout: float | None = None) -> AsyncIterator[AsyncView]:
         """Reads the keys with a prefix, and keeps the copy current until the block ends."""
-        view = AsyncView(self._caller, _text(prefix), *await self._reads.snapshot(_text(prefix)))
+        view = AsyncView(self._caller, _text(prefix), *await self._reads(timeout).snapshot(_text(prefix)))
         try:
             yield view
         finally:
-            view._task.cancel()
+            view._close()
 
     @needs_with
     @asynccontextmanager
-    async def lease(self, ttl: float = 15) -> AsyncIterator[AsyncLease]:
+    async def lease(self, ttl: float = 15, *, timeout: float | None = None) -> AsyncIterator[AsyncLease]:
         """Creates a lease, renews it in the background, and revokes it when the block ends."""
-        lease = await AsyncLease._grant(self._caller, ttl)
-        try:
+        async with await AsyncLease._grant(self._caller, self._scope(timeout), ttl) as lease:
             yield lease
-        finally:
-            await lease._revoke()
 
     @needs_with
     @asynccontextmanager
@@ -214,74 +198,68 @@ class AsyncClient(Options):
         crashed holder by `ttl`.  A loss does not interrupt the block: see `held` and `guard`.
         A `timeout` of 0 takes the lock only if it is free.
         """
-        data = value_bytes(f"{socket.gethostname()} pid {os.getpid()}" if value is None else value)
-        try:
-            async with asyncio.timeout(timeout or None):
-                while not (lock := await self._queue_for(name, data, ttl, waits=timeout != 0)):
-                    await pause(0)
-        except TimeoutError:
-            raise TimeoutError(f"the lock {name!r} was not free within {timeout} s") from None
-        try:
+        async with await self.acquire(name, value, ttl=ttl, timeout=timeout) as lock:
             yield lock
-        finally:
-            await lock._revoke()
+
+    async def acquire(self, name: str, value: Value | None = None, *, ttl: float = 15,
+                      timeout: float | None = None) -> AsyncLock:
+        """Like `lock()`, but holds the lock until its `release()`."""
+        data = value_bytes(f"{socket.gethostname()} pid {os.getpid()}" if value is None else value)
+        scope = self._caller.scope._replace(lane=Lane.WATCH, deadline=monotonic() + (timeout or inf))
+        try:
+            if lock := await AsyncLock._acquire(self._caller, scope, name, data, ttl, waits=timeout != 0):
+                return lock
+        except TimeoutError:
+            if monotonic() < scope.deadline:  # from the program's signal handler
+                raise
+        raise TimeoutError(f"the lock {name!r} was not free within {timeout} s")
+
+    async def try_lock(self, name: str, value: Value | None = None, *, ttl: float = 15) -> AsyncLock | None:
+        """Like `acquire()`, but returns None if the lock is taken."""
+        with suppress(TimeoutError):
+            return await self.acquire(name, value, ttl=ttl, timeout=0)
+        return None
 
     def campaign(self, name: str, value: Value, *, ttl: float = 15,
                  timeout: float | None = None) -> AbstractAsyncContextManager[AsyncLock]:
         """Waits to win an election.  It is a `lock()`, whose value the others read with `leader()`."""
         return self.lock(name, value, ttl=ttl, timeout=timeout)
 
-    async def leader(self, name: str) -> Item | None:
+    async def leader(self, name: str, *, timeout: float | None = None) -> Item | None:
         """Returns the item of an election's leader or a lock's holder, or None if there is none."""
-        queue, _ = await read_queue(self._caller, name)
+        queue, _ = await read_queue(self._caller, self._scope(timeout), name)
         return queue[0] if queue else None
 
     async def observe(self, name: str) -> AsyncGenerator[Item | None, None]:
         """Yields the `leader()` now, and whenever it has changed."""
         reported = None
         while True:
-            queue, revision = await wait_for_queue(self._caller, name)
+            queue, revision = await wait_for_queue(self._caller, self._caller.scope, name)
             if queue[:1] != reported:
                 reported = queue[:1]
                 yield queue[0] if queue else None
-            await self._reads.wait_for_change(Prefix(f"{name}/"), revision)
+            await Watcher(self._caller, self._caller.scope, Prefix(f"{name}/")).next_change(revision)
 
-    async def _latest(self, key: str) -> Item | None:
-        return await self._reads.get(key, LINEARIZABLE)
+    def _scope(self, timeout: float | None) -> Scope:
+        scope = self._caller.scope
+        return scope if timeout is None else scope._replace(timeout=check_timeout(timeout))
 
-    async def _replace(self, key: str, old: Item | None, value: Value, conflicts: int) -> Item | None:
+    def _reads(self, timeout: float | None) -> Reads:
+        return Reads(self._caller, self._scope(timeout))
+
+    async def _latest(self, key: str, timeout: float | None) -> Item | None:
+        return (await self._reads(timeout).get(key, LINEARIZABLE))[0]
+
+    async def _replace(self, key: str, old: Item | None, value: Value, conflicts: int,
+                       timeout: float | None) -> Item | None:
         try:
             if old is None:
-                return await self.put(key, value, if_absent=True)
-            return await self.put(key, value, if_revision=old.mod_revision, ttl=old.ttl, lease=old.lease)
+                return await self.put(key, value, if_absent=True, timeout=timeout)
+            return await self.put(key, value, if_revision=old.mod_revision, ttl=old.ttl, lease=old.lease,
+                                  timeout=timeout)
         except ConditionFailedError:
-            await pause(conflicts)
+            await self._caller.runtime.pause(self._caller.scope, conflicts)
             return None
-
-    async def _queue_for(self, name: str, value: bytes, ttl: float, waits: bool) -> AsyncLock | None:
-        """Returns None if the place in the queue was lost."""
-        if self._is_closing:
-            raise KvstoreError("the client is closed", "closed")
-        async with AsyncExitStack() as cleanup:
-            try:
-                lock = await AsyncLock._grant(self._caller, ttl)
-                self._waiting.add(lock)
-                cleanup.callback(self._waiting.remove, lock)
-                cleanup.push_async_callback(lock._abandon)
-                own = await self.put(f"{name}/{lock.id}", value, lease=lock.id)
-                if not waits and await self.leader(name) != own:
-                    raise TimeoutError
-                if await lock._acquire(name, own):
-                    cleanup.pop_all()
-                    self._waiting.remove(lock)
-                    return lock
-            except LeaseNotFoundError:
-                pass
-            except KvstoreError as error:
-                if not waits:
-                    raise
-                self._caller.outlast(error)
-        return None
 
 
 def _text(prefix: str | Prefix) -> str:
@@ -290,23 +268,3 @@ def _text(prefix: str | Prefix) -> str:
 
 def _flag(is_set: bool) -> str | None:
     return "true" if is_set else None
-
-
-def _key_or_new(idempotency_key: str | None) -> str:
-    return idempotency_key or os.urandom(16).hex()
-
-
-def _key_for(operations: list[Operation], idempotency_key: str | None) -> str:
-    return "" if all(isinstance(op, Get) for op in operations) else _key_or_new(idempotency_key)
-
-
-def _conditions(if_revision: int | None, if_absent: bool = False) -> dict[str, str]:
-    headers = {"If-Match": f'"{if_revision}"'} if if_revision else {}
-    return headers | {"If-None-Match": "*"} if if_absent or if_revision == 0 else headers
-
-
-def _put(key: str, size: int, ttl: float | None, lease: int | None, conditions: dict[str, str],
-         idempotency_key: str | None) -> Call:
-    return Call("PUT", key_path(key), {"ttl": duration(ttl), "lease": lease}, size=size,
-                headers=conditions | {"Content-Length": str(size)},
-                idempotency_key=_key_or_new(idempotency_key))

@@ -1,15 +1,14 @@
-"""Leases that renew themselves, and the queue of a lock."""
-import asyncio
-from collections.abc import Coroutine
-from contextlib import suppress
+"""Leases that renew themselves."""
+from collections.abc import Awaitable, Callable
+from math import inf
 from time import monotonic
-from typing import Any, Self
+from typing import Self
 
-from ._caller import Call, Caller, logger, post
-from ._errors import CompactedError, KvstoreError, LeaseNotFoundError
-from ._reads import Reads
-from ._txn import Condition, Key
-from ._types import Item, duration
+from ._call import Call, post
+from ._caller import Caller, logger
+from ._errors import KvstoreError, UnavailableError
+from ._scope import Lane, Scope, Signal
+from ._types import duration
 
 TRUSTED_SHARE = 0.9  # of the TTL; the rest allows for clock drift, and for the holder to stop
 
@@ -17,117 +16,102 @@ TRUSTED_SHARE = 0.9  # of the TTL; the rest allows for clock drift, and for the 
 class AsyncLease:
     """A lease that is renewed in the background.  Its end deletes the keys that were put with it."""
 
+    _keys_min = 0
+
     def __init__(self, caller: Caller, lease: int, ttl: float, sent: float) -> None:
         self.id = lease
         """Pass this to `put()`."""
-        self._caller, self._ttl = caller, ttl
-        self._trusted_until = sent + ttl * TRUSTED_SHARE
-        self._ended = asyncio.Event()
-        self._tasks: list[asyncio.Task[None]] = []
-        self._end_with(self._renew(sent))
+        self._caller, self._ttl, self._renewed = caller, ttl, sent
+        self._ended, self._revoked = Signal(), Signal()
+        self._scope = caller.scope.until(self._ended)
+        self._first_revocation = iter([True])  # taking it is atomic
+        self._was_held = False
+        caller.runtime.spawn(self._end_with(self._renew))
 
     @property
     def held(self) -> bool:
         """False once it was lost or released.  It never becomes true again."""
-        return not self._ended.is_set() and monotonic() < self._trusted_until
+        return not (self._ended.is_set or self._caller.closed.is_set) and monotonic() < self._trusted_until()
 
     async def wait_lost(self, timeout: float | None = None) -> bool:
         """Waits until it is lost or released.  Returns False if it is still held at the timeout."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(timeout):
-                await self._ended.wait()
+        await self._caller.runtime.sleep(Scope(0), inf if timeout is None else monotonic() + timeout,
+                                         self._ended, self._caller.closed)
         return not self.held
 
+    async def release(self) -> bool:
+        """Revokes it, even if the caller is cancelled.  Returns False if it had been lost before.
+
+        A further call only repeats the result, also after a `with` block.  In an outage, the lease expires.
+        """
+        await self._caller.runtime.finish([self._begin_revocation()], monotonic() + self._scope.timeout)
+        return self._was_held
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.release()
+
     @classmethod
-    async def _grant(cls, caller: Caller, ttl: float) -> Self:
+    async def _grant(cls, caller: Caller, scope: Scope, ttl: float) -> Self:
         call = post("/leases", {"ttl": duration(ttl)})
-        return cls(caller, (await caller.run(call))["id"], ttl, call.sent)
+        return cls(caller, (await caller.run(call, scope))["id"], ttl, call.sent)
+
+    def _trusted_until(self) -> float:
+        return self._renewed + self._ttl * TRUSTED_SHARE
+
+    def _begin_revocation(self) -> Signal:
+        if not self._caller.runtime.is_usable():  # a forked child leaves it to its parent
+            self._revoked.set()
+        elif not self._revoked.is_set:  # each step can be repeated after an interruption
+            if self.held:
+                self._was_held = True
+            self._ended.set(KvstoreError(f"lease {self.id} was released", "closed"))
+            self._caller.revocations.add(self._begin_revocation)
+            self._caller.runtime.spawn(self._revoke(), may_block=True)
+        return self._revoked
 
     async def _revoke(self) -> None:
-        self._end()
+        if not next(self._first_revocation, False):
+            return
+        scope, deleted = self._caller.lingering, self._keys_min
+        call = Call("DELETE", f"/leases/{self.id}", is_write=True)
         try:
-            timeout = min(self._caller.timeout, self._ttl)
-            await self._caller.run(Call("DELETE", f"/leases/{self.id}", timeout=timeout))
+            deleted = (await self._caller.run(call, scope._replace(timeout=min(scope.timeout, self._ttl))))["deleted"]
         except KvstoreError as error:
-            if error.code not in ("lease_not_found", "closed"):
+            if error.code == "lease_not_found":
+                deleted = -1
+            elif error.code != "closed":
                 logger.warning("lease %d was not revoked, and will expire: %s", self.id, error)
+        finally:
+            self._was_held &= deleted >= self._keys_min or call.may_have_happened
+            self._caller.revocations.discard(self._begin_revocation)
+            self._revoked.set()
 
-    def _end_with(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
-        self._tasks.append(task := self._caller.spawn(work))
-        task.add_done_callback(self._end)
-        return task
-
-    def _end(self, task: "asyncio.Task[None] | None" = None) -> None:
-        if task and not task.cancelled() and (error := task.exception()):
-            logger.warning("lease %d is lost: %s", self.id, str(error) or "it was not renewed in time")
-        self._ended.set()
-        for other in self._tasks:
-            other.cancel()
-
-    async def _renew(self, sent: float) -> None:
-        while True:
-            await asyncio.sleep(sent + self._ttl / 3 - monotonic())
-            left = self._trusted_until - monotonic()
-            call = Call("POST", f"/leases/{self.id}/keepalive", timeout=left)
-            async with asyncio.timeout(left):
-                await self._caller.run(call)
-            if not self.held:
-                raise TimeoutError
-            sent = call.sent
-            self._trusted_until = sent + self._ttl * TRUSTED_SHARE
-
-
-class AsyncLock(AsyncLease):
-    """A lock that is held, or an election that was won."""
-
-    key: str
-    """The holder's key."""
-    fencing_token: int
-    """Each later holder has a higher one."""
-
-    @property
-    def guard(self) -> Condition:
-        """A condition for transactions that holds only while the lock does."""
-        return Key(self.key).create_revision == self.fencing_token
-
-    async def _abandon(self) -> None:
-        """Leaves the queue.  An outage must not hold up a caller that has given up."""
-        await asyncio.wait([self._caller.spawn(self._revoke())], timeout=1)
-
-    async def _acquire(self, name: str, own: Item) -> bool:
-        """Returns False if the place in the queue was lost."""
-        self.key, self.fencing_token = own.key, own.create_revision
-        decided = asyncio.Event()
-        task = self._end_with(self._follow_queue(name, decided))
-        task.add_done_callback(lambda _: decided.set())
-        await decided.wait()
-        if task.done() and not task.cancelled():
-            task.result()
-        return self.held
-
-    async def _follow_queue(self, name: str, is_first: asyncio.Event) -> None:
-        while self.held:
-            queue, revision = await wait_for_queue(self._caller, name)
-            ahead = [item for item in queue if item.create_revision <= self.fencing_token]
-            if not ahead or ahead.pop().key != self.key:
-                raise LeaseNotFoundError(f"the key {self.key!r} was deleted", "lease_not_found")
-            if not ahead:
-                is_first.set()
-            await Reads(self._caller).wait_for_change(ahead[-1].key if ahead else self.key, revision)
-
-
-async def read_queue(caller: Caller, name: str) -> tuple[list[Item], int]:
-    """Returns the holder and the waiters in order.  etcd's clients write the lease in hexadecimal."""
-    items, revision = await Reads(caller).snapshot(f"{name}/")
-    queue = [item for item in items
-             if item.lease and item.key in (f"{name}/{item.lease}", f"{name}/{item.lease:x}")]
-    return sorted(queue, key=lambda item: item.create_revision), revision
-
-
-async def wait_for_queue(caller: Caller, name: str) -> tuple[list[Item], int]:
-    while True:
+    async def _end_with(self, work: Callable[[], Awaitable[None]]) -> None:
         try:
-            with suppress(CompactedError):
-                return await read_queue(caller, name)
+            await work()
         except KvstoreError as error:
-            caller.outlast(error)
+            self._lose(error)
+        finally:
+            self._ended.set(KvstoreError(f"lease {self.id} is no longer renewed", "closed"))
+
+    def _lose(self, reason: KvstoreError) -> None:
+        is_news = not self._ended.is_set and reason.code != "closed"
+        self._ended.set(reason)
+        if is_news:
+            logger.warning("lease %d is lost: %s", self.id, reason)
+
+    async def _renew(self) -> None:
+        while True:
+            await self._caller.runtime.sleep(self._scope, self._renewed + self._ttl / 3)
+            call, deadline = Call("POST", f"/leases/{self.id}/keepalive"), self._trusted_until()
+            scope = self._scope._replace(timeout=deadline - monotonic(), lane=Lane.RENEWAL, deadline=deadline)
+            try:
+                scope.check()
+                await self._caller.run(call, scope)
+                scope.check()
+            except TimeoutError:
+                raise UnavailableError("it was not renewed in time", "unavailable") from None
+            self._renewed = call.sent

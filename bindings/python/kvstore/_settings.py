@@ -1,27 +1,54 @@
 """Addresses, secrets and TLS files, in the forms that kvstore-client accepts."""
+import re
 import ssl
-from collections.abc import Mapping
+from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass
 from ipaddress import ip_address
 from pathlib import Path
 from time import monotonic
+from urllib.parse import quote, urlsplit
 
-from yarl import URL
+from ._http import Connect
+
+
+@dataclass(frozen=True)
+class Settings:
+    servers: list[str]
+    timeout: float
+    root: str  # the path of the API
+    cluster: str
+    tls: Callable[[], ssl.SSLContext]
+    user: str
+    secret: "Secret | None"  # the password of the user, or a token
+    zone: str | None  # None unless reads go to the nearest server
+    concurrency: int
+    connect: Connect | None
 
 
 def server_url(address: str, use_tls: bool, has_secret: bool) -> str:
     address = address.strip()
-    try:
-        url = URL(address if "://" in address else f"http{'s' if use_tls else ''}://{address}")
-    except ValueError:
-        url = URL()
-    if url.user or url.password:
+    if "@" in address:
         raise ValueError("a server's URL must not contain a user or a password")
-    if url.scheme not in ("http", "https") or not url.host or url.query or url.fragment:
+    try:
+        parts = urlsplit(address if "://" in address else f"http{'s' if use_tls else ''}://{address}")
+        host, port = (parts.hostname or "").encode("idna").decode(), parts.port
+    except ValueError:
+        host = ""
+    if not re.fullmatch("[!-~]+", host) or parts.scheme not in ("http", "https") or parts.query or parts.fragment:
         raise ValueError(f"invalid server {address!r}: use a URL such as http://127.0.0.1:8081")
-    if has_secret and url.scheme == "http" and not _is_loopback(url.host):
+    url = f"{parts.scheme}://" + (f"[{host}]" if ":" in host else host)
+    if port not in (None, 80 if parts.scheme == "http" else 443):
+        url += f":{port}"
+    if has_secret and parts.scheme == "http" and not _is_loopback(host):
         raise ValueError(f"refusing to send a credential to {url} in clear text: use TLS")
-    return str(url).rstrip("/").removesuffix("/api/v1")
+    return url + quote(parts.path, safe="/%:!$&'()*+,;=").rstrip("/").removesuffix("/api/v1")
+
+
+def check_timeout(timeout: float) -> float:
+    if not 0 < timeout <= 86_400:
+        raise ValueError(f"the timeout is {timeout}, but must be above 0 and at most 86400 seconds")
+    return timeout
 
 
 def _is_loopback(host: str) -> bool:
@@ -31,15 +58,32 @@ def _is_loopback(host: str) -> bool:
         return host == "localhost"
 
 
-def secret(environment: Mapping[str, str], name: str) -> str:
-    """Returns the first line of the file in NAME_FILE that is not blank, or the variable NAME."""
-    if not (path := environment.get(f"{name}_FILE")):
-        return environment.get(name, "")
-    with suppress(UnicodeError):
-        for line in Path(path).read_text("utf-8-sig").split("\n"):
-            if line.strip():
-                return line
-    raise ValueError(f"{name}_FILE: {path} is empty or not UTF-8")
+class Secret:
+    """A token or a password.  In a file, it is the first line that is not blank."""
+
+    def __init__(self, text: str, path: str | Path | None, is_token: bool) -> None:
+        self._path, self._is_token = Path(path).absolute() if path else Path(), is_token
+        self._text, self._read_at = self._read() if path else self._checked(text), monotonic()
+        self.follows_file = bool(path) and self._path.is_file()  # a pipe can be read only once
+
+    def text(self, max_age: float = 1) -> str:
+        if self.follows_file and monotonic() >= self._read_at + max_age:
+            self._read_at = monotonic()
+            with suppress(OSError, ValueError):  # the file may be half replaced
+                self._text = self._read()
+        return self._text
+
+    def _read(self) -> str:
+        with suppress(UnicodeError):
+            for line in self._path.read_text("utf-8-sig").split("\n"):
+                if line.strip():
+                    return self._checked(line)
+        raise ValueError(f"the {'token' if self._is_token else 'password'} file {self._path} is empty or not UTF-8")
+
+    def _checked(self, text: str) -> str:
+        if self._is_token and not re.fullmatch("[!-~]*", text := text.strip()):
+            raise ValueError("the token must consist of visible ASCII characters, without spaces")
+        return text
 
 
 class TlsFolder:

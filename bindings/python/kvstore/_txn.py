@@ -13,7 +13,7 @@ T = TypeVar("T", bound=int | Value)
 class Condition:
     """A condition of a transaction.  `Key` creates them."""
 
-    _document: Document
+    _compares: list[Document]
 
     def __bool__(self) -> NoReturn:
         raise TypeError("only the server can evaluate a condition: list each one in txn(when=[...])")
@@ -26,7 +26,7 @@ class _Target(Generic[T]):
 
     def compare(self, operator: str, operand: T) -> Condition:
         value = operand if isinstance(operand, int) else b64encode(value_bytes(operand)).decode()
-        return Condition(_keys(self.key) | {"target": self.name, "op": operator, "value": value})
+        return Condition([_keys(self.key) | {"target": self.name, "op": operator, "value": value}])
 
     def __eq__(self, operand: T) -> Condition:  # type: ignore[override]
         return self.compare("=", operand)
@@ -44,8 +44,8 @@ class _Target(Generic[T]):
 class Key:
     """Creates conditions, such as `Key("a").absent` or `Key("a").value == "x"`.
 
-    `value`, `version`, `create_revision` and `mod_revision` support ==, !=, < and >.  The numbers
-    of a missing key are 0.
+    `value`, `version`, `create_revision`, `mod_revision` and `lease` support ==, !=, < and >.  The
+    numbers of a missing key are 0.
     """
 
     def __init__(self, key: str) -> None:
@@ -53,6 +53,7 @@ class Key:
         self.version: _Target[int] = _Target(key, "version")
         self.create_revision: _Target[int] = _Target(key, "create_revision")
         self.mod_revision: _Target[int] = _Target(key, "mod_revision")
+        self.lease: _Target[int] = _Target(key, "lease")
         self.exists: Condition = self.version > 0
         self.absent: Condition = self.version == 0
 
@@ -119,10 +120,10 @@ def _keys(keys: str | Prefix) -> Document:
     return {f"{name}_base64": b64encode(key_bytes(text)).decode()}
 
 
-def compare_of(condition: Condition) -> Document:
+def compares_of(condition: Condition) -> list[Document]:
     if not isinstance(condition, Condition):
         raise TypeError(f'{condition!r} is not a condition: use one such as Key("a").value == "x"')
-    return condition._document
+    return condition._compares
 
 
 def document_of(operation: Operation) -> Document:

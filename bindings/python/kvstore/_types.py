@@ -1,10 +1,10 @@
 """Keys, values and changes, and their forms in the HTTP API."""
 import json
-from base64 import b64decode
+from binascii import a2b_base64
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from math import ceil
-from typing import Any
+from typing import Any, NamedTuple
 
 from ._errors import KvstoreError
 
@@ -32,8 +32,12 @@ Value = str | bytes | Json
 """Text is stored as UTF-8."""
 
 
+class _Read:
+    __slots__ = ("_store_revision",)  # not a field, so that two reads of a version are equal in every way
+
+
 @dataclass(frozen=True, slots=True)
-class Item:
+class Item(_Read):
     """A version of a key."""
 
     key: str
@@ -51,6 +55,11 @@ class Item:
     _value: bytes | None = field(repr=False)
 
     @property
+    def store_revision(self) -> int:
+        """A revision at which this version was current; after `get()` and `list()`, that of the store."""
+        return getattr(self, "_store_revision", self.mod_revision)
+
+    @property
     def value(self) -> bytes:
         """The value.  Raises `KvstoreError` if the response did not include it."""
         if self._value is None:
@@ -66,6 +75,15 @@ class Item:
     def json(self) -> Any:
         """Returns the value, parsed as JSON."""
         return json.loads(self.value)
+
+
+class Snapshot(NamedTuple):
+    """The state of a key or a prefix."""
+
+    items: list[Item]
+    """In the order of their keys."""
+    revision: int
+    """The store's revision.  Watch from the next one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,10 +109,12 @@ class Change:
 def key_bytes(key: str) -> bytes:
     if not isinstance(key, str):
         raise TypeError(f"a key must be a str, not {type(key).__name__}")
-    return key.encode(errors="surrogateescape")
+    return key.encode("utf-8", "surrogateescape")
 
 
 def value_bytes(value: Value) -> bytes:
+    if type(value) is bytes:
+        return value
     if isinstance(value, Json):
         value = json.dumps(value.data, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
     if isinstance(value, str):
@@ -115,15 +135,18 @@ def selector(keys: str | Prefix) -> Document:
 
 
 def key_of(document: Document) -> str:
-    return document.get("key") or b64decode(document["key_base64"]).decode(errors="surrogateescape")
+    return document.get("key") or a2b_base64(document["key_base64"]).decode(errors="surrogateescape")
 
 
-def item_of(document: Document, value: bytes | None = None) -> Item:
+def item_of(document: Document, value: bytes | None = None, revision: int = 0) -> Item:
     if document.get("value") is not None:
-        value = b64decode(document["value"])
-    return Item(key_of(document), document["create_revision"], document["mod_revision"],
+        value = a2b_base64(document["value"])
+    item = Item(key_of(document), document["create_revision"], document["mod_revision"],
                 document["version"], document.get("lease"),
                 document.get("ttl_ms", 0) / 1000 or None, value)
+    if revision:
+        object.__setattr__(item, "_store_revision", revision)
+    return item
 
 
 def change_of(document: Document, item: Item | None) -> Change:

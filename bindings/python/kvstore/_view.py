@@ -1,13 +1,16 @@
 """A local copy of a prefix."""
-import asyncio
 import threading
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
+from math import inf
+from time import monotonic
 
-from ._caller import Caller, pause
+from ._caller import Caller
 from ._errors import CompactedError, KvstoreError
 from ._reads import Reads
+from ._scope import Lane, Scope, Signal
 from ._types import Change, Item, Prefix
+from ._watch import Watcher
 
 
 class AsyncView:
@@ -18,12 +21,19 @@ class AsyncView:
     """
 
     def __init__(self, caller: Caller, prefix: str, items: list[Item], revision: int) -> None:
-        self._caller, self._reads, self._prefix = caller, Reads(caller), prefix
+        self._caller, self._prefix = caller, prefix
         self._items, self._revision = {item.key: item for item in items}, revision
-        self._mutex = threading.Lock()  # `View` reads from other threads
-        self._changed = asyncio.Event()
-        self._task = caller.spawn(self._follow())
-        self._task.add_done_callback(lambda _: self._notify())
+        self._mutex = threading.RLock()  # `View` reads from other threads
+        self._changed, self._ended = Signal(), Signal()
+        self._scope = caller.scope.until(self._ended)._replace(lane=Lane.WATCH)
+        self._watcher = Watcher(caller, self._scope, Prefix(prefix))
+        caller.runtime.spawn(self._run())
+
+    @property
+    def disconnected_for(self) -> float | None:
+        """None while it follows the cluster.  Otherwise the time since it was last known to do so."""
+        is_connected = self._watcher.is_connected and not self._ended.is_set
+        return None if is_connected else monotonic() - self._watcher.current_at
 
     @property
     def revision(self) -> int:
@@ -44,40 +54,48 @@ class AsyncView:
 
     async def updates(self) -> AsyncGenerator[dict[str, Item], None]:
         """Yields a snapshot now, and after changes.  A slow reader skips to the newest state."""
-        while not self._task.cancelled():
+        while not self._caller.closed.is_set and getattr(self._ended.reason, "code", "") != "closed":
             changed = self._changed
             yield self.snapshot()
-            await changed.wait()
+            await self._caller.runtime.sleep(Scope(0), inf, changed, self._ended)
 
     def _current(self) -> dict[str, Item]:
-        if self._task.cancelled():
-            raise KvstoreError("the view is closed", "closed")
-        if self._task.done():
-            self._task.result()
+        self._scope.check()
         return self._items
 
+    def _close(self) -> None:
+        self._ended.set(KvstoreError("the view is closed", "closed"))
+
     def _notify(self) -> None:
-        self._changed.set()
-        self._changed = asyncio.Event()
+        changed, self._changed = self._changed, Signal()
+        changed.set()
+
+    async def _run(self) -> None:
+        try:
+            await self._follow()
+        except Exception as error:
+            self._ended.set(error)
+        finally:
+            self._close()
 
     async def _follow(self) -> None:
         is_outdated = False
         while True:
             try:
                 if is_outdated:
-                    items, revision = await self._reads.snapshot(self._prefix)
+                    items, revision = await Reads(self._caller, self._scope).snapshot(self._prefix)
                     self._items, self._revision = {item.key: item for item in items}, revision
                     self._notify()
                 await self._apply_changes()
             except CompactedError:
-                is_outdated = True
+                is_outdated, self._watcher.is_connected = True, False
             except KvstoreError as error:
-                self._caller.outlast(error)
-            await pause(0)
+                self._caller.outlast(error, self._scope)
+            await self._caller.runtime.pause(self._scope)
 
     async def _apply_changes(self) -> None:
         pending: list[Change] = []
-        async with aclosing(self._reads.watch(Prefix(self._prefix), self._revision + 1)) as changes:
+        async with aclosing(self._watcher.changes(self._revision + 1)) as changes:
             async for last in changes:
                 pending.append(last)
                 if last.more:

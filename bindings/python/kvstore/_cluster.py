@@ -1,0 +1,145 @@
+"""What a client has learned about the servers, and its connections to them."""
+import json
+import threading
+from contextlib import closing, suppress
+from math import inf
+from time import monotonic
+from weakref import WeakSet
+
+from ._errors import KvstoreError
+from ._http import Connection, Server
+from ._runtime import Runtime
+from ._scope import Scope, Signal
+from ._settings import Settings, server_url
+
+LEARNED_SERVERS_MAX = 16
+IDLE_TIME_MAX, IDLE_EXTRA = 30, 128
+PROBE_INTERVAL, PROBE_TIMEOUT = 30, 1
+
+
+class Cluster:
+    def __init__(self, settings: Settings, runtime: Runtime, lifetime: Scope) -> None:
+        self.id = settings.cluster
+        self.servers = [Server(url, settings.tls, settings.connect) for url in settings.servers]
+        """In the order of attempts.  A change replaces the list."""
+        self.revision, self.heard_at = 1, -inf
+        self.term = self.searched_term = 0
+        self.latency = 0.0  # of the latest response
+        self._settings, self._runtime, self._lifetime = settings, runtime, lifetime
+        self._mutex = threading.RLock()
+        self._learned: list[Server] = []
+        self._distances: dict[Server, float] = {}
+        self._probe_at = -inf
+        self._is_closed = False
+        self._streams: WeakSet[Connection] = WeakSet()
+
+    def connection(self, server: Server, limit: float) -> Connection:
+        while True:
+            with self._mutex:
+                if not server.idle:
+                    break
+                connection = server.idle.pop()
+            if monotonic() < connection.heard_at + IDLE_TIME_MAX and connection.is_alive():
+                return connection
+            connection.close()
+        return self._runtime.connect(server, limit)
+
+    def recycle(self, connection: Connection) -> None:
+        with self._mutex:
+            idle = connection.server.idle
+            if self._is_closed or not (connection.is_complete and connection.is_reusable):
+                return connection.close()
+            idle.append(connection)
+            if connection.heard_at > idle[0].heard_at + IDLE_TIME_MAX or len(idle) > self._settings.concurrency + IDLE_EXTRA:
+                idle.pop(0).close()
+
+    def add_stream(self, connection: Connection) -> None:
+        with self._mutex:
+            self._streams.add(connection)
+
+    def close(self) -> None:
+        with self._mutex:
+            self._is_closed, streams = True, [*self._streams]
+        for stream in streams:
+            stream.interrupt()
+        for server in self.servers:
+            self._close_idle(server)
+
+    def demote(self, failed: Connection, since: float) -> None:
+        """Keeps only the connections on which another node has responded meanwhile."""
+        server = failed.server
+        server.failed_at[failed.address] = monotonic()
+        with self._mutex:
+            self.servers = sorted(self.servers, key=lambda other: other is server)
+            self._distances.pop(server, None)
+        self._close_idle(server, since, failed.node)
+
+    def promote(self, server: Server) -> None:
+        with self._mutex:
+            self.servers = sorted(self.servers, key=lambda other: other is not server)
+
+    def learn(self, address: str, use_tls: bool) -> None:
+        settings = self._settings
+        with self._mutex, suppress(ValueError):
+            url = server_url(address, use_tls, bool(settings.secret))
+            if all(server.url != url for server in self.servers):
+                self._learned.append(Server(url, settings.tls, settings.connect))
+                self.servers = [*self.servers, self._learned[-1]]
+            if len(self._learned) > LEARNED_SERVERS_MAX:
+                self._close_idle(oldest := self._learned.pop(0))
+                self.servers = [server for server in self.servers if server is not oldest]
+
+    def observe(self, response: Connection) -> bool:
+        """Returns False for the response of another cluster."""
+        headers = response.headers
+        if not (cluster := headers.get(b"X-Kvstore-Cluster", b"").decode("latin1")):
+            return True
+        if cluster != self.id:
+            with self._mutex:
+                self.id = self.id or cluster
+            if cluster != self.id:
+                return False
+        try:
+            response.revision, term = int(headers[b"X-Kvstore-Revision"]), int(headers.get(b"X-Kvstore-Term", 0))
+        except (KeyError, ValueError):
+            return True
+        self.heard_at = response.heard_at
+        if response.revision > self.revision:  # a race can only keep an older one, which is safe
+            self.revision = response.revision
+        if term > self.term:
+            self.term = term
+        return True
+
+    async def nearest(self, scope: Scope) -> list[Server]:
+        if monotonic() > self._probe_at:
+            is_first, self._probe_at = self._probe_at == -inf, monotonic() + PROBE_INTERVAL
+            probes, until = {server: Signal() for server in self.servers}, monotonic() + scope.timeout / 4
+            for server, done in probes.items():
+                self._runtime.spawn(self._probe(server, done), may_block=True)
+            for done in probes.values() if is_first else ():
+                await self._runtime.sleep(scope, until, done)
+        return sorted(self.servers, key=lambda server: self._distances.get(server, inf))
+
+    async def _probe(self, server: Server, done: Signal) -> None:
+        started, distance, zone = monotonic(), inf, self._settings.zone
+        scope = self._lifetime._replace(deadline=started + PROBE_TIMEOUT)
+        with (suppress(KvstoreError, OSError, ValueError, AttributeError),
+              closing(self._runtime.connect(server, PROBE_TIMEOUT)) as connection):
+            connection.send(f"GET {server.path}{self._settings.root}/health HTTP/1.1\r\n"
+                            f"Host: {server.authority}\r\n\r\n".encode())
+            while not (connection.is_complete or connection.error):
+                await self._runtime.poll(scope, inf, [connection])
+            health = json.loads(connection.take())
+            if connection.status == 200 and health.get("role") != "host":
+                distance = monotonic() - started + (0 if not zone or health.get("zone") == zone else PROBE_TIMEOUT)
+        self._distances[server] = distance
+        done.set()
+
+    def _close_idle(self, server: Server, before: float = inf, node: bytes | None = None) -> None:
+        with self._mutex:
+            idle, server.idle = server.idle, []
+            for connection in idle:
+                if connection.heard_at <= before or connection.node == node:
+                    connection.close()
+                else:
+                    server.idle.append(connection)

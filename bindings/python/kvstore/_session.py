@@ -1,0 +1,69 @@
+"""The credential of a client: a token, or a password and its current session."""
+from contextlib import suppress
+from math import inf
+from time import monotonic
+from typing import TYPE_CHECKING
+
+from ._attempts import Attempts, unavailable
+from ._call import LOGIN, Call, post
+from ._errors import KvstoreError, UnauthenticatedError
+from ._runtime import Slots
+from ._scope import Scope
+from ._settings import Secret
+
+if TYPE_CHECKING:
+    from ._caller import Caller
+
+
+class Session:
+    def __init__(self, caller: "Caller", user: str, secret: Secret) -> None:
+        self._caller, self._user, self._secret = caller, user, secret
+        self.follows_file = secret.follows_file
+        self._token, self._renew_at = "", inf
+        self._turn = Slots(caller.runtime, 1)
+
+    async def token(self, call: Call, scope: Scope) -> str:
+        if not self._user:
+            return self._secret.text()
+        if token := self._token:
+            if monotonic() > self._renew_at:
+                self._renew_at = monotonic() + self._caller.settings.timeout
+                self._caller.runtime.spawn(self._renew(), may_block=True)
+            return token
+        password = self._secret.text(max_age=0)
+        try:
+            return await self._shared_login(call, scope)
+        except UnauthenticatedError:
+            # The file may be about to change.  Repeating a wrong password would lock the user out.
+            while scope.lane and self._caller.has_succeeded and self.follows_file and monotonic() < call.deadline:
+                await self._caller.runtime.pause(scope, 2)
+                if self._secret.text(max_age=0) != password:
+                    return await self._shared_login(call, scope)
+            raise
+
+    def replace(self, rejected: str, call: Call) -> bool:
+        """Returns True if the call's next attempt will have another token."""
+        if not self._user:
+            return self._secret.text(max_age=0) != rejected
+        if self._token == rejected and call.may_log_in_again:
+            self._token, call.may_log_in_again = "", False
+        return self._token != rejected
+
+    async def _shared_login(self, call: Call, scope: Scope) -> str:
+        try:
+            if not await self._turn.enter(call, scope, call.deadline):
+                raise unavailable(scope, "the login did not complete")
+            return self._token or await self._log_in(scope, call.deadline)
+        finally:
+            self._turn.leave(call)
+
+    async def _log_in(self, scope: Scope, deadline: float) -> str:
+        call = post(LOGIN, {"user": self._user, "password": self._secret.text(max_age=0)}, deadline=deadline)
+        session = await Attempts(self._caller, call, scope).run()
+        self._renew_at, self._token = call.sent + session["ttl_ms"] / 1000 * 0.75, session["token"]
+        return str(session["token"])
+
+    async def _renew(self) -> None:
+        scope = self._caller.scope
+        with suppress(KvstoreError):  # a call reports it when the old session has ended
+            await self._log_in(scope, monotonic() + scope.timeout)
