@@ -1,21 +1,15 @@
 package kvstore
 
-// Failover and safe retries. docs/client-rules.md has the rules.
-
 import (
 	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
-	"maps"
 	"math/rand/v2"
 	"net/http"
-	"net/http/httptrace"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -28,7 +22,24 @@ const (
 	firstPause   = 50 * time.Millisecond
 )
 
-var errSilent = errors.New("no response in time")
+// Calls wait only for those of their own lane. All but ordinary ones outlast refusals.
+type lane int
+
+const (
+	ordinaryLane lane = iota
+	watchLane
+	renewalLane
+	revocationLane
+)
+
+type laneKey struct{}
+
+func inLane(ctx context.Context, l lane) context.Context { return context.WithValue(ctx, laneKey{}, l) }
+
+func laneOf(ctx context.Context) lane {
+	l, _ := ctx.Value(laneKey{}).(lane)
+	return l
+}
 
 // call is a request, and the state of its attempts.
 type call struct {
@@ -39,13 +50,40 @@ type call struct {
 	size           int64
 	idempotencyKey string // only writes of keys have one
 	timeout        time.Duration
+	hasSource      bool // which may call this client
+	hasRandomKey   bool
+	key            string // set if the write can share a request
+	value          []byte
+	lingers        bool // it outlives Close for a moment
 
-	revision         int64
-	seeksLeader      bool
-	mayHaveHappened  bool
-	hasLoggedInAgain bool
-	server, token    string    // of the latest attempt
-	sent             time.Time // likewise
+	deadline           time.Time
+	hasContextDeadline bool
+	revision           int64 // the newest that was known before the first attempt
+	isWrite            bool
+	seeksLeader        bool
+	mayHaveHappened    bool
+	hasLoggedInAgain   bool
+	isDeserted         atomic.Bool // a caller has left this shared request, so no further attempt may start
+	failure            error       // of the request that it shared
+	attempts           int
+	sent               time.Time // when the successful attempt began
+	storeRevision      int64     // of the final response
+}
+
+func (c *call) doubt(mayHaveHappened bool) {
+	c.mayHaveHappened = c.mayHaveHappened || c.isWrite && mayHaveHappened
+}
+func (c *call) transferTime() time.Duration { return time.Duration(c.size) * (time.Second / mib) }
+func (c *call) isCheap() bool               { return c.size < mib && c.path != loginPath }
+
+func (c *call) unavailable(reason string) error {
+	return errorf("unavailable", "no success within %v: %s", c.timeout.Round(time.Millisecond), reason)
+}
+
+// within makes c a step of parent.
+func (c *call) within(parent *call) *call {
+	c.deadline, c.hasContextDeadline, c.timeout, c.lingers = parent.deadline, parent.hasContextDeadline, parent.timeout, parent.lingers
+	return c
 }
 
 func get(path string, query url.Values) *call { return &call{method: "GET", path: path, query: query} }
@@ -56,29 +94,12 @@ func post(path string, document any) *call {
 		body: func() io.Reader { return bytes.NewReader(body) }, size: int64(len(body))}
 }
 
-// stream is an open response. A read fails if the server is silent for too long.
-type stream struct {
-	*http.Response
-	watchdog *time.Timer
-	patience time.Duration
-	cancel   context.CancelCauseFunc
-}
-
-func (s *stream) Read(buffer []byte) (int, error) {
-	s.watchdog.Reset(s.patience)
-	defer s.watchdog.Stop()
-	return s.Body.Read(buffer)
-}
-
-func (s *stream) close() {
-	s.cancel(nil)
-	s.Body.Close()
-}
-
-func pause(ctx context.Context, attempt int) {
+func backoff(attempt int) time.Duration {
 	half := min(firstPause<<min(attempt, 10), 500*time.Millisecond) / 2
-	sleep(ctx, half+rand.N(half))
+	return half + rand.N(half)
 }
+
+func pause(ctx context.Context, attempt int) { sleep(ctx, backoff(attempt)) }
 
 func sleep(ctx context.Context, duration time.Duration) {
 	select {
@@ -94,10 +115,14 @@ func (c *Client) budget(ctx context.Context) time.Duration {
 	return c.config.Timeout
 }
 
-// revision returns that of the cluster. Every user may read an empty range.
+// Every user may read an empty range.
+func revisionCall() *call {
+	return get("/kv", url.Values{"start": {"0"}, "end": {"0"}, "consistency": {"linearizable"}})
+}
+
 func (c *Client) revision(ctx context.Context) (int64, error) {
 	var page page
-	err := c.run(ctx, get("/kv", url.Values{"start": {"0"}, "end": {"0"}, "consistency": {"linearizable"}}), &page)
+	err := c.run(ctx, revisionCall(), &page)
 	return page.Revision, err
 }
 
@@ -106,20 +131,29 @@ func (c *Client) run(ctx context.Context, call *call, result any) error {
 	if !isVisible(call.idempotencyKey) {
 		return invalid("the idempotency key must consist of visible ASCII characters")
 	}
-	started := time.Now()
+	call.timeout = cmp.Or(call.timeout, c.config.Timeout)
+	call.deadline = time.Now().Add(call.timeout + call.transferTime())
+	if deadline, ok := ctx.Deadline(); ok && deadline.Before(call.deadline) {
+		call.deadline, call.hasContextDeadline, call.timeout = deadline, true, min(call.timeout, time.Until(deadline))
+	}
 	key, suffix, _ := strings.Cut(call.idempotencyKey, revisionMark)
 	if revision, err := strconv.ParseInt(cmp.Or(suffix, "0"), 10, 64); err == nil && revision > 0 && key != "" {
 		call.idempotencyKey, call.revision, call.mayHaveHappened = key, revision, true
-	} else if call.idempotencyKey != "" {
-		// With an old revision, the cluster could not tell whether a retry is safe.
-		if c.cluster.isRevisionOld() {
-			if _, err := c.revision(ctx); err != nil {
-				return err
-			}
-		}
-		_, call.revision = c.cluster.known()
 	}
-	err := c.runRounds(ctx, call, started, result)
+	slots := c.slots[laneOf(ctx)]
+	if call.hasSource {
+		slots = c.uploads
+	}
+	err := c.enter(ctx, slots, call, "it waited for earlier calls of this client")
+	if err == nil {
+		defer func() { <-slots }()
+		c.bytesInProgress.Add(call.size)
+		defer c.bytesInProgress.Add(-call.size)
+		if call.idempotencyKey == "" {
+			return c.tryServers(ctx, call, result)
+		}
+		err = c.write(ctx, call, result)
+	}
 	// A failed condition is the stored result of all attempts.
 	if err != nil && call.mayHaveHappened && !errors.Is(err, ErrConditionFailed) {
 		return unknownOutcome(err, call)
@@ -127,178 +161,60 @@ func (c *Client) run(ctx context.Context, call *call, result any) error {
 	return err
 }
 
-func (c *Client) runRounds(ctx context.Context, call *call, started time.Time, result any) (err error) {
-	transfer := time.Duration(call.size) * (time.Second / mib)
-	timeout := cmp.Or(call.timeout, c.config.Timeout)
-	deadline, share := started.Add(timeout+transfer), min(timeout, c.budget(ctx))/3+transfer
-	call.seeksLeader = call.idempotencyKey != "" && call.size < mib && c.cluster.beginSearch()
-	failures := map[string]string{}
-	for round := 0; time.Now().Before(deadline) && c.interruption(ctx) == nil; round++ {
-		areAllWrong, code := true, ""
-		for _, call.server = range c.order(ctx, c.config.ReadNearest && call.method == "GET") {
-			if call.path != loginPath {
-				if call.token, err = c.token(ctx, deadline); err != nil {
-					return err
-				}
-			}
-			limit := min(share, time.Until(deadline))
-			if limit <= 0 {
-				return c.exhausted(ctx, timeout, failures)
-			}
-			switch failure := c.attempt(ctx, call, limit, result); {
-			case failure == nil:
-				if c.hasSucceeded.Store(true); call.seeksLeader {
-					c.cluster.promote(call.server)
-				}
-				return nil
-			case !failure.retries:
-				return failure
-			case c.interruption(ctx) != nil:
-				return c.exhausted(ctx, timeout, failures)
-			default:
-				failures[call.server] = call.server + ": " + failure.Message
-				areAllWrong, code = areAllWrong && failure.isWrongServer, failure.Code
-				if failure.Code != "not_leader" {
-					c.cluster.demote(call.server)
-				}
-			}
-		}
-		if areAllWrong {
-			return &Error{Code: code, Message: join(failures)}
-		}
-		call.seeksLeader = false
-		pause(ctx, round)
-	}
-	return c.exhausted(ctx, timeout, failures)
-}
-
-func join(failures map[string]string) string {
-	return strings.Join(slices.Sorted(maps.Values(failures)), "; ")
-}
-
-func (c *Client) exhausted(ctx context.Context, timeout time.Duration, failures map[string]string) error {
-	reasons := join(failures)
-	switch err := c.interruption(ctx); {
-	case err == nil:
-		return errorf("unavailable", "no success within %v: %s", timeout.Round(time.Millisecond), reasons)
-	case reasons != "":
-		return fmt.Errorf("%w: %s", err, reasons)
+func (c *Client) enter(ctx context.Context, slots chan<- struct{}, call *call, reason string) error {
+	select {
+	case slots <- struct{}{}:
+		return nil
 	default:
-		return err
 	}
-}
-
-func (c *Client) attempt(ctx context.Context, call *call, limit time.Duration, result any) *Error {
-	ctx, cancel := c.link(ctx)
-	watchdog := time.AfterFunc(limit, func() { cancel(errSilent) })
-	defer watchdog.Stop()
-	isWrite := call.idempotencyKey != ""
-	response, sends, err := c.send(ctx, call, limit)
-	// net/http itself repeats a request whose connection broke.
-	call.mayHaveHappened = call.mayHaveHappened || isWrite && sends > 1
-	isOurs := err == nil && c.cluster.observe(response.Header)
-	isSuccess := isOurs && response.StatusCode < 300 && response.Header.Get("X-Kvstore-Cluster") != ""
-	open, streams := result.(*stream)
-	if streams && isSuccess {
-		*open = stream{response, watchdog, c.config.Timeout, cancel}
+	var expired <-chan time.Time
+	if !call.hasContextDeadline {
+		expired = time.After(time.Until(call.deadline))
+	}
+	select {
+	case slots <- struct{}{}:
 		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-c.lifetimeOf(call).Done():
+		return ErrClosed
+	case <-expired:
+		return call.unavailable(reason)
 	}
-	defer cancel(nil)
-	var body bytes.Buffer
-	if err == nil {
-		defer response.Body.Close()
-		body.Grow(int(min(response.ContentLength, 4*mib)) + bytes.MinRead)
-		var source io.Reader = response.Body
-		if response.ContentLength > 0 { // otherwise it may be endless
-			source = &stream{response, watchdog, limit, cancel}
-		}
-		_, err = body.ReadFrom(source)
-	}
-	switch {
-	case err != nil:
-		call.mayHaveHappened = call.mayHaveHappened || isWrite && sends > 0
-		return retry("", cmp.Or(context.Cause(ctx), err).Error())
-	case !isOurs:
-		call.mayHaveHappened = call.mayHaveHappened || isWrite && response.StatusCode != http.StatusMisdirectedRequest
-		id, _ := c.cluster.known()
-		return &Error{Code: "wrong_cluster", Message: "it is not of the cluster " + id, retries: true, isWrongServer: true}
-	case response.StatusCode == http.StatusMultiStatus:
-		if failure := temporaryFailureInBatch(body.Bytes()); failure != nil {
-			call.mayHaveHappened = isWrite
-			return failure
-		}
-	}
-	if isSuccess && json.Unmarshal(body.Bytes(), result) == nil {
-		return nil
-	}
-	return c.refusal(call, response.StatusCode, body.Bytes())
 }
 
-// send also returns how often the request may have been sent.
-func (c *Client) send(ctx context.Context, call *call, limit time.Duration) (*http.Response, int32, error) {
-	// The server's timeout is shorter, so that it can say what happened.
-	target := call.server + c.root + call.path + "?timeout=" + duration(limit/10*9)
-	if call.seeksLeader {
-		target += "&forward=false"
-	}
-	if len(call.query) > 0 {
-		target += "&" + call.query.Encode()
-	}
-	var body io.Reader
-	if call.size > 0 {
-		body = call.body()
-	}
-	var sends atomic.Int32
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { sends.Add(1) }})
-	request, err := http.NewRequestWithContext(ctx, call.method, target, body)
-	if err != nil {
-		return nil, 0, err
-	}
-	request.ContentLength = call.size
-	maps.Copy(request.Header, call.header)
-	if call.token != "" {
-		request.Header.Set("Authorization", "Bearer "+call.token)
-	}
-	if id, _ := c.cluster.known(); id != "" {
-		request.Header.Set("X-Kvstore-Cluster", id)
-	}
-	if call.idempotencyKey != "" {
-		request.Header.Set("Idempotency-Key", call.idempotencyKey)
-		request.Header.Set("Idempotency-Revision", decimal(call.revision))
-	}
-	call.sent = time.Now()
-	response, err := c.transport.RoundTrip(request)
-	return response, sends.Load(), err
-}
-
-func (c *Client) refusal(call *call, status int, body []byte) *Error {
-	var document struct{ Error wireError }
-	e := &document.Error
-	if json.Unmarshal(body, &document) != nil || e.Committed == "" {
-		isRefused := status >= 300 && status < 500
-		call.mayHaveHappened = call.mayHaveHappened || call.idempotencyKey != "" && !isRefused
-		failure := retry(fmt.Sprint("http_", status), fmt.Sprintf("HTTP %d, not from kvstore's HTTP API", status))
-		failure.isWrongServer = isRefused && status != http.StatusTooManyRequests
-		return failure
-	}
-	switch {
-	case e.Code == "request_too_old":
-		if e.Retryable = !call.mayHaveHappened; e.Retryable {
-			_, call.revision = c.cluster.known()
+func (c *Client) write(ctx context.Context, call *call, result any) error {
+	spareTime := call.timeout / 6
+	if call.isWrite = true; call.revision == 0 {
+		if _, err := c.token(ctx, call); err != nil { // a login also gives the revision
+			return err
 		}
-	case e.Committed != "no":
-		e.Retryable, call.mayHaveHappened = true, call.idempotencyKey != ""
-	case status == http.StatusUnauthorized && c.config.User != "" && call.token != "" && !call.hasLoggedInAgain:
-		e.Retryable, call.hasLoggedInAgain = true, true
-		c.session.discard(call.token)
+		// With an old revision, the cluster could not tell whether a retry is safe.
+		if c.cluster.isRevisionOld() && c.cluster.lastLatency() < spareTime {
+			if err := c.tryServers(ctx, revisionCall().within(call), &struct{}{}); err != nil {
+				return err
+			}
+		}
+		_, call.revision = c.cluster.known()
 	}
-	scheme, _, _ := strings.Cut(call.server, "//")
-	for _, host := range e.Hosts {
-		if server, err := c.config.serverURL(scheme + "//" + host.Address); err == nil {
-			c.cluster.add(server, true)
+	call.seeksLeader = call.isCheap() && c.cluster.beginSearch(2*spareTime)
+	if call.key != "" && !call.seeksLeader && laneOf(ctx) == ordinaryLane && c.cluster.lastLatency() < spareTime && ctx.Err() == nil {
+		defer c.sharing.writers.Add(-1)
+		if c.sharing.writers.Add(1) > 2 && c.share(ctx, call, result.(*writeResult)) {
+			return nil
 		}
 	}
-	return &Error{Code: e.Code, Message: e.Message, status: status, retries: e.Retryable}
+	for {
+		err := c.tryServers(ctx, call, result)
+		if !errors.Is(err, errTooOld) || call.mayHaveHappened {
+			return err
+		}
+		_, newest := c.cluster.known()
+		if newest == call.revision {
+			pause(ctx, call.attempts)
+		}
+		call.revision = newest
+	}
 }
 
 func decimal(number int64) string { return strconv.FormatInt(number, 10) }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -28,7 +29,10 @@ type cluster struct {
 	revision, term, searchedTerm int64
 	distances                    map[string]time.Duration
 	probeAt, heardAt             time.Time
+	latency                      atomic.Int64 // of the latest response
 }
+
+func (c *cluster) lastLatency() time.Duration { return time.Duration(c.latency.Load()) }
 
 func without(servers []string, server string) []string {
 	return slices.DeleteFunc(servers, func(other string) bool { return other == server })
@@ -78,11 +82,13 @@ func (c *cluster) isRevisionOld() bool {
 }
 
 // beginSearch returns true once in each term, for the write that looks for the leader.
-func (c *cluster) beginSearch() bool {
+func (c *cluster) beginSearch(budget time.Duration) bool {
 	c.Lock()
 	defer c.Unlock()
-	isDue := c.searchedTerm != c.term && len(c.servers) > 1
-	c.searchedTerm = c.term
+	isDue := c.searchedTerm != c.term && len(c.servers) > 1 && c.lastLatency()*time.Duration(len(c.servers)) < budget
+	if isDue {
+		c.searchedTerm = c.term
+	}
 	return isDue
 }
 
@@ -161,7 +167,7 @@ func (c *Client) probe(server string) time.Duration {
 	if err != nil {
 		return unreachable
 	}
-	response, err := c.transport.RoundTrip(request)
+	response, err := c.roundTripper.RoundTrip(request)
 	if err != nil {
 		return unreachable
 	}

@@ -2,14 +2,15 @@ package kvstore
 
 import (
 	"cmp"
-	"fmt"
+	"context"
+	"crypto/tls"
 	"log/slog"
 	"net"
+	"net/http"
 	"net/url"
 	"os"
 	"strings"
 	"time"
-	"unicode/utf8"
 )
 
 // Consistency says how recent the result of a read must be.
@@ -46,40 +47,59 @@ type Config struct {
 	ReadNearest bool
 	// Zone has the servers that ReadNearest prefers.
 	Zone string
-	// Logger gets warnings about outages. The default is [slog.Default].
+	// Logger gets outages and recoveries. Without it, [slog.Default] gets only the warnings.
 	Logger *slog.Logger
 	// IgnoreEnvironment turns the variables off.
 	IgnoreEnvironment bool
+	// TokenFile has the token. The client follows its changes.
+	TokenFile string
+	// TLS replaces TLSDir.
+	TLS *tls.Config
+	// Concurrency limits the calls in progress; further ones wait. Watches and leases do not count.
+	// The default is 64.
+	Concurrency int
+	// Dial opens the connections, for example through a tunnel.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// WrapTransport sees each request, for example to trace it. It must not repeat one.
+	WrapTransport func(http.RoundTripper) http.RoundTripper
 }
 
-func (c *Config) complete() (err error) {
+func (c *Config) complete(credential *secret) (err error) {
 	if len(c.Servers) == 0 {
 		c.Servers = strings.Split(cmp.Or(c.variable("SERVER"), "127.0.0.1:8081"), ",")
 	}
 	c.Timeout = cmp.Or(c.Timeout, 15*time.Second)
-	c.TLSDir = cmp.Or(c.TLSDir, c.variable("TLS"))
+	c.Concurrency = cmp.Or(c.Concurrency, 64)
+	if c.TLS == nil {
+		c.TLSDir = cmp.Or(c.TLSDir, c.variable("TLS"))
+	}
 	c.Keyspace = cmp.Or(c.Keyspace, c.variable("KEYSPACE"))
 	c.Cluster = strings.ToLower(cmp.Or(c.Cluster, c.variable("CLUSTER")))
 	c.Zone = cmp.Or(c.Zone, c.variable("ZONE"))
-	c.Logger = cmp.Or(c.Logger, slog.Default())
-	if c.Token == "" && c.User == "" {
-		if c.Token, err = c.secret("TOKEN"); c.Token == "" && err == nil {
+	if c.Token != "" && c.TokenFile != "" {
+		return invalid("give a token or a token file, not both")
+	}
+	if c.User == "" {
+		if c.Token, err = c.secret(credential, "TOKEN", c.Token, c.TokenFile); c.Token == "" && err == nil {
 			c.User = c.variable("USER")
 		}
 	}
-	if c.User != "" && c.Password == "" {
-		c.Password, err = c.secret("PASSWORD")
+	if c.User != "" {
+		c.Password, err = c.secret(credential, "PASSWORD", c.Password, "")
 	}
-	c.Token = strings.TrimSpace(c.Token)
 	switch {
 	case err != nil:
 		return err
-	case c.Token != "" && c.User != "":
+	case c.TLS != nil && c.TLSDir != "":
+		return invalid("give TLS or TLSDir, not both")
+	case c.Concurrency < 0:
+		return invalid("the concurrency is %d, but must be at least 1", c.Concurrency)
+	case strings.TrimSpace(c.Token)+c.TokenFile != "" && c.User != "":
 		return invalid("give a token or a user, not both")
 	case (c.User == "") != (c.Password == ""):
 		return invalid("a login needs both a user and a password")
-	case !isVisible(c.Token + c.Cluster):
-		return invalid("the token and the cluster's id must consist of visible ASCII characters")
+	case !isVisible(c.Cluster):
+		return invalid("the cluster's id must consist of visible ASCII characters")
 	case c.MaxStaleness != 0 && c.Consistency != Stale:
 		return invalid("MaxStaleness needs the Consistency Stale")
 	case c.Timeout < time.Millisecond || c.Timeout > 24*time.Hour:
@@ -95,23 +115,15 @@ func (c *Config) variable(name string) string {
 	return os.Getenv("KVSTORE_" + name)
 }
 
-// secret returns the first line of the file in NAME_FILE that is not blank, or the variable NAME.
-func (c *Config) secret(name string) (string, error) {
-	path := c.variable(name + "_FILE")
-	if path == "" {
-		return c.variable(name), nil
+// secret sets s from an option, the variable NAME_FILE or the variable NAME, and returns its text.
+func (c *Config) secret(s *secret, name, text, path string) (_ string, err error) {
+	s.isToken = name == "TOKEN"
+	if path = cmp.Or(path, c.variable(name+"_FILE")); text == "" && path != "" {
+		err = s.open(path)
+	} else {
+		err = s.set(cmp.Or(text, c.variable(name)))
 	}
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return "", fmt.Errorf("kvstore: KVSTORE_%s_FILE: %w", name, err)
-	}
-	isLineEnd := func(r rune) bool { return r == '\r' || r == '\n' }
-	for _, line := range strings.FieldsFunc(strings.TrimPrefix(string(data), "\ufeff"), isLineEnd) {
-		if strings.TrimSpace(line) != "" && utf8.Valid(data) {
-			return line, nil
-		}
-	}
-	return "", invalid("KVSTORE_%s_FILE: %s is empty or not UTF-8", name, path)
+	return s.value, err
 }
 
 func (c *Config) serverURL(address string) (string, error) {
@@ -120,7 +132,7 @@ func (c *Config) serverURL(address string) (string, error) {
 	}
 	if !strings.Contains(address, "://") {
 		scheme := "http://"
-		if c.TLSDir != "" {
+		if c.TLSDir != "" || c.TLS != nil {
 			scheme = "https://"
 		}
 		address = scheme + address

@@ -29,8 +29,11 @@ var (
 	ErrUnknownOutcome   error = &Error{Code: "unknown_outcome", Message: "the write may have happened"}
 	ErrUnauthenticated  error = &Error{Code: "unauthenticated", Message: "the credential is missing or invalid"}
 	ErrPermissionDenied error = &Error{Code: "permission_denied", Message: "the user may not do this"}
+	ErrLocked           error = &Error{Code: "locked", Message: "another client holds the lock"}
 	ErrClosed           error = &Error{Code: "closed", Message: "closed by the program"}
 )
+
+var errTooOld error = &Error{Code: "request_too_old"}
 
 // Error returns the message.
 func (e *Error) Error() string { return "kvstore: " + e.Message }
@@ -66,4 +69,9 @@ type wireError struct {
 	Hosts                    []struct {
 		Address string `json:"api_address"`
 	}
+}
+
+// mayHaveHappened is about the attempt that got this error.
+func (e *wireError) mayHaveHappened() bool {
+	return e != nil && e.Committed != "no" && e.Code != "request_too_old"
 }

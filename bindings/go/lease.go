@@ -3,6 +3,7 @@ package kvstore
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -18,6 +19,12 @@ type Lease struct {
 	lifetime context.Context
 	end      context.CancelCauseFunc
 	renewed  atomic.Pointer[time.Time] // when the last successful request was sent
+	keysMin  int
+
+	revoking       sync.Mutex
+	mayHaveRevoked bool // by an attempt without a response
+	isRevoked      bool
+	wasGone        atomic.Bool // at its release
 }
 
 // Lease creates a lease, which outlives a crashed program by ttl. The context limits only this call.
@@ -28,9 +35,14 @@ func (c *Client) Lease(ctx context.Context, ttl time.Duration) (*Lease, error) {
 		return nil, err
 	}
 	l := &Lease{ID: result.ID, client: c, ttl: ttl}
-	l.lifetime, l.end = c.link(context.WithoutCancel(ctx))
+	l.lifetime, l.end = link(inLane(context.WithoutCancel(ctx), ordinaryLane), c.lifetime)
 	l.renewed.Store(&grant.sent)
-	go func() { l.end(l.renew()) }()
+	go func() {
+		l.end(l.renew())
+		if err := l.Lost(); err != nil && c.config.Logger != nil {
+			c.config.Logger.Warn("a lease is lost", "id", l.ID, "error", err)
+		}
+	}()
 	return l, nil
 }
 
@@ -45,12 +57,37 @@ func (l *Lease) Held() bool {
 	return l.lifetime.Err() == nil
 }
 
-// Release revokes the lease. After an error, the lease expires instead.
+// Release revokes the lease. After an error, the lease expires instead. Releasing a lost lease is
+// no error: see [Lease.Lost].
 func (l *Lease) Release() error {
+	l.Held()
 	l.end(ErrClosed)
-	revoke := &call{method: "DELETE", path: "/leases/" + decimal(l.ID), timeout: min(l.ttl, l.client.config.Timeout)}
-	if err := l.client.run(context.Background(), revoke, &struct{}{}); !errors.Is(err, ErrLeaseNotFound) {
+	l.revoking.Lock()
+	defer l.revoking.Unlock()
+	if l.isRevoked {
+		return nil
+	}
+	l.client.leaving.Store(l, nil)
+	defer l.client.leaving.Delete(l)
+	var result writeResult
+	revoke := &call{method: "DELETE", path: "/leases/" + decimal(l.ID), timeout: min(l.ttl, l.client.config.Timeout),
+		lingers: true, isWrite: true, mayHaveHappened: l.mayHaveRevoked}
+	err := l.client.run(inLane(context.Background(), revocationLane), revoke, &result)
+	if l.mayHaveRevoked = revoke.mayHaveHappened; err != nil && !errors.Is(err, ErrLeaseNotFound) {
 		return err
+	}
+	l.isRevoked = true
+	l.wasGone.Store(!l.mayHaveRevoked && (err != nil || result.Deleted < l.keysMin))
+	return nil
+}
+
+// Lost returns why the lease was lost, or nil if it is held, or was until the program ended it.
+func (l *Lease) Lost() error {
+	if !l.Held() && !errors.Is(context.Cause(l.lifetime), ErrClosed) {
+		return context.Cause(l.lifetime)
+	}
+	if l.wasGone.Load() {
+		return ErrLeaseNotFound
 	}
 	return nil
 }
@@ -61,7 +98,7 @@ func (l *Lease) trustedUntil() time.Time { return l.renewed.Load().Add(l.ttl / 1
 func (l *Lease) renew() error {
 	for {
 		sleep(l.lifetime, time.Until(l.renewed.Load().Add(l.ttl/3)))
-		ctx, cancel := context.WithDeadline(l.lifetime, l.trustedUntil())
+		ctx, cancel := context.WithDeadline(inLane(l.lifetime, renewalLane), l.trustedUntil())
 		keepAlive := &call{method: "POST", path: "/leases/" + decimal(l.ID) + "/keepalive", timeout: l.ttl}
 		err := l.client.run(ctx, keepAlive, &struct{}{})
 		if cancel(); !l.Held() || err != nil {

@@ -22,30 +22,59 @@ type Lock struct {
 }
 
 // Guard returns a condition for transactions that holds only while the lock does.
-func (l *Lock) Guard() Condition { return Key(l.Key).CreateRevision("=", l.FencingToken) }
+func (l *Lock) Guard() Condition {
+	return Condition{Key(l.Key).CreateRevisionIs(Equal, l.FencingToken).fields, Key(l.Key).LeaseIs(Equal, l.ID).fields}
+}
+
+// Proclaim replaces the value that [Client.Leader] returns. It fails with [ErrLeaseNotFound] if the
+// lock is lost.
+func (l *Lock) Proclaim(ctx context.Context, value []byte) error {
+	if l.Held() {
+		done, err := l.client.Txn(ctx, Txn{If: []Condition{l.Guard()}, Then: []Op{Put(l.Key, value).WithLease(l.ID)}})
+		if err != nil || done.Succeeded {
+			return err
+		}
+	}
+	return errorf("lease_not_found", "the lock %q is no longer held", l.Key)
+}
 
 // Lock waits for a lock, which outlives a crashed holder by ttl. The context limits only the wait.
 func (c *Client) Lock(ctx context.Context, name string, ttl time.Duration) (*Lock, error) {
-	host, _ := os.Hostname()
-	return c.Campaign(ctx, name, fmt.Appendf(nil, "%s pid %d", host, os.Getpid()), ttl)
+	return c.Campaign(ctx, name, identity(), ttl)
+}
+
+// TryLock is like [Client.Lock], but fails with [ErrLocked] if the lock is taken.
+func (c *Client) TryLock(ctx context.Context, name string, ttl time.Duration) (*Lock, error) {
+	return c.contend(ctx, name, identity(), ttl, false)
 }
 
 // Campaign waits to win an election. It is a [Client.Lock], whose value the others read with
 // [Client.Leader].
 func (c *Client) Campaign(ctx context.Context, name string, value []byte, ttl time.Duration) (*Lock, error) {
-	for {
+	return c.contend(ctx, name, value, ttl, true)
+}
+
+func identity() []byte {
+	host, _ := os.Hostname()
+	return fmt.Appendf(nil, "%s pid %d", host, os.Getpid())
+}
+
+func (c *Client) contend(ctx context.Context, name string, value []byte, ttl time.Duration, waits bool) (*Lock, error) {
+	for ctx = inLane(ctx, watchLane); ; pause(ctx, 0) {
 		lease, err := c.Lease(ctx, ttl)
 		if err == nil {
+			lease.keysMin = 1
+			c.leaving.Store(lease, nil)
 			lock := &Lock{Lease: lease, Key: name + "/" + decimal(lease.ID)}
-			if err = lock.acquire(ctx, name, value); err == nil {
+			if err = lock.acquire(ctx, name, value, waits); err == nil {
+				c.leaving.Delete(lease)
 				return lock, nil
 			}
 			lock.abandon()
 		}
-		if ctx.Err() != nil || !errors.Is(err, ErrLeaseNotFound) && !c.outlasts(err) {
+		if ctx.Err() != nil || !errors.Is(err, ErrLeaseNotFound) && !(waits && c.outlasts(err)) {
 			return nil, err
 		}
-		pause(ctx, 0)
 	}
 }
 
@@ -66,7 +95,7 @@ func (c *Client) Leader(ctx context.Context, name string) (Item, error) {
 func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[Item, error] {
 	return sequence(func(visit func(Item) error) error {
 		reported := Item{ModRevision: -1}
-		return c.followQueue(ctx, name, func(queue []Item) (_ Keys, err error) {
+		return c.followQueue(ctx, name, func(queue []Item, _ Change) (_ Keys, err error) {
 			if leader := append(queue, Item{})[0]; leader.Key != reported.Key || leader.ModRevision != reported.ModRevision {
 				reported, err = leader, visit(leader)
 			}
@@ -77,7 +106,7 @@ func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[Item, error
 
 // abandon leaves the queue. An outage must not hold up a caller that has given up.
 func (l *Lock) abandon() {
-	releasing, finish := context.WithTimeout(context.Background(), time.Second)
+	releasing, finish := context.WithTimeout(context.Background(), linger)
 	go func() {
 		defer finish()
 		_ = l.Release() // or it expires
@@ -85,7 +114,29 @@ func (l *Lock) abandon() {
 	<-releasing.Done()
 }
 
-func (l *Lock) acquire(ctx context.Context, name string, value []byte) error {
+func (l *Lock) owns(item Item) bool {
+	return item.CreateRevision == l.FencingToken && item.Lease == l.ID
+}
+
+// follow ends the lease when its key leaves the queue.
+func (l *Lock) follow(name string, onFirst func()) {
+	removed := errorf("lease_not_found", "the key %q was deleted or put without its lease", l.Key)
+	err := l.client.followQueue(l.lifetime, name, func(queue []Item, last Change) (Keys, error) {
+		place := slices.IndexFunc(queue, l.owns)
+		if place < 0 || last.Key == l.Key && !l.owns(last.Item) {
+			return nil, removed
+		}
+		if place == 0 {
+			onFirst()
+		}
+		return Key(queue[max(place-1, 0)].Key), nil
+	})
+	if l.end(err); err == removed {
+		_ = l.Release() // or a put with the lease would bring the key back to the head of the queue
+	}
+}
+
+func (l *Lock) acquire(ctx context.Context, name string, value []byte, waits bool) error {
 	own, err := l.client.Put(ctx, l.Key, value, WithLease(l.ID))
 	if err != nil {
 		return err
@@ -93,20 +144,13 @@ func (l *Lock) acquire(ctx context.Context, name string, value []byte) error {
 	l.FencingToken = own.CreateRevision
 	waiting, decide := context.WithCancel(l.lifetime)
 	defer decide()
-	go func() {
-		l.end(l.client.followQueue(l.lifetime, name, func(queue []Item) (Keys, error) {
-			isOwn := func(item Item) bool { return item.Key == own.Key && item.CreateRevision == own.CreateRevision }
-			switch place := slices.IndexFunc(queue, isOwn); place {
-			case -1:
-				return nil, errorf("lease_not_found", "the key %q was deleted", own.Key)
-			case 0:
-				decide()
-				return Key(own.Key), nil
-			default:
-				return Key(queue[place-1].Key), nil
-			}
-		}))
-	}()
+	if !waits {
+		if queue, _, err := l.client.queue(ctx, name); err != nil || slices.IndexFunc(queue, l.owns) != 0 {
+			return cmp.Or(err, ErrLocked)
+		}
+		decide()
+	}
+	go l.follow(name, decide)
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
@@ -119,15 +163,16 @@ func (l *Lock) acquire(ctx context.Context, name string, value []byte) error {
 }
 
 // followQueue reads the queue again whenever the keys that visit has returned change.
-func (c *Client) followQueue(ctx context.Context, name string, visit func([]Item) (Keys, error)) error {
-	for {
+func (c *Client) followQueue(ctx context.Context, name string, visit func([]Item, Change) (Keys, error)) error {
+	var last Change
+	for ctx = inLane(ctx, watchLane); ; {
 		queue, revision, err := c.queue(ctx, name)
 		var keys Keys
 		if err == nil {
-			keys, err = visit(queue)
+			keys, err = visit(queue, last)
 		}
 		if err == nil {
-			err = c.waitForChange(ctx, keys, revision)
+			last, err = c.nextChange(ctx, keys, revision)
 		}
 		if err != nil && !errors.Is(err, ErrCompacted) && !c.outlasts(err) {
 			return err

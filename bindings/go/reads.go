@@ -11,27 +11,45 @@ import (
 	"iter"
 	"net/url"
 	"strings"
+	"time"
 )
 
 const stallsMax = 5
 
 // ReadOption changes a read. A call fails if an option does not apply to it.
-type ReadOption struct{ name, value string }
+type ReadOption struct {
+	name, value string
+	revision    *int64
+}
 
 // AtRevision reads an earlier state. It fails with [ErrCompacted] if that is gone.
 func AtRevision(revision int64) ReadOption {
-	return ReadOption{"revision", decimal(revision)}
+	return ReadOption{name: "revision", value: decimal(revision)}
 }
 
 // KeysOnly omits the values of a list or a history.
-func KeysOnly() ReadOption { return ReadOption{"keys_only", "true"} }
+func KeysOnly() ReadOption { return ReadOption{name: "keys_only", value: "true"} }
 
 // Reverse lists the keys in descending order.
-func Reverse() ReadOption { return ReadOption{"reverse", "true"} }
+func Reverse() ReadOption { return ReadOption{name: "reverse", value: "true"} }
+
+// StoreRevision makes a read store the revision of its result, even if it finds no
+// key. Watch from the next one.
+func StoreRevision(target *int64) ReadOption { return ReadOption{revision: target} }
+
+func reportRevision(options []ReadOption, revision int64) {
+	for _, option := range options {
+		if option.revision != nil {
+			*option.revision = revision
+		}
+	}
+}
 
 // Get returns the item of a key, or [ErrNotFound].
 func (c *Client) Get(ctx context.Context, key string, options ...ReadOption) (Item, error) {
-	return c.get(ctx, key, c.read(options))
+	item, revision, err := c.get(ctx, key, c.read(options))
+	reportRevision(options, revision)
+	return item, err
 }
 
 // GetJSON is like [Client.Get], and also decodes the value into target.
@@ -48,15 +66,16 @@ func (c *Client) GetJSON(ctx context.Context, key string, target any, options ..
 
 // Download writes the value of a key to target in bounded memory, and returns its size.
 func (c *Client) Download(ctx context.Context, key string, target io.Writer, options ...ReadOption) (int64, error) {
-	return c.download(ctx, key, target, c.read(options))
+	return c.download(ctx, key, target, c.read(options), options...)
 }
 
 // Count returns the number of keys with a prefix.
 func (c *Client) Count(ctx context.Context, prefix string, options ...ReadOption) (int, error) {
 	query := selecting(Prefix(prefix), c.read(options))
 	query.Set("count_only", "true")
-	var result struct{ Count int }
+	var result page
 	err := c.run(ctx, get("/kv", query), &result)
+	reportRevision(options, result.Revision)
 	return result.Count, err
 }
 
@@ -64,7 +83,7 @@ func (c *Client) Count(ctx context.Context, prefix string, options ...ReadOption
 // is the last element.
 func (c *Client) List(ctx context.Context, prefix string, options ...ReadOption) iter.Seq2[Item, error] {
 	return sequence(func(visit func(Item) error) error {
-		_, err := c.list(ctx, prefix, c.read(options), visit)
+		_, err := c.list(ctx, prefix, c.read(options), visit, options...)
 		return err
 	})
 }
@@ -75,6 +94,7 @@ func (c *Client) History(ctx context.Context, keys Keys, options ...ReadOption) 
 	return sequence(func(visit func(Change) error) error {
 		var replaced int64
 		return c.pages(ctx, "/history", selecting(keys, c.read(options)), func(page *page) error {
+			reportRevision(options, page.Revision)
 			for _, event := range page.Events {
 				// The version that a compaction kept is readable only at a later revision.
 				revision := event.Revision
@@ -132,22 +152,26 @@ func (c *Client) read(options []ReadOption) url.Values {
 		query.Set("max_staleness", duration(c.config.MaxStaleness))
 	}
 	for _, option := range options {
-		query.Set(option.name, option.value)
+		if option.name != "" {
+			query.Set(option.name, option.value)
+		}
 	}
 	return query
 }
 
-func (c *Client) get(ctx context.Context, key string, query url.Values) (Item, error) {
+func (c *Client) get(ctx context.Context, key string, query url.Values) (Item, int64, error) {
 	var result wireItem
-	err := c.run(ctx, get(keyPath(key), query), &result)
+	call := get(keyPath(key), query)
+	err := c.run(ctx, call, &result)
 	if errors.Is(err, ErrNotFound) {
 		err = errorf("not_found", "the key %q does not exist", key)
 	}
-	return result.item(), err
+	return result.item(), call.storeRevision, err
 }
 
 type page struct {
 	Items, Events []wireItem
+	Count         int
 	Cursor        string
 	Revision      int64
 	Oldest        int64 `json:"oldest_revision"`
@@ -166,9 +190,11 @@ func (c *Client) pages(ctx context.Context, path string, query url.Values, visit
 	}
 }
 
-func (c *Client) list(ctx context.Context, prefix string, query url.Values, visit func(Item) error) (revision int64, err error) {
+func (c *Client) list(ctx context.Context, prefix string, query url.Values, visit func(Item) error,
+	options ...ReadOption) (revision int64, err error) {
 	err = c.pages(ctx, "/kv", selecting(Prefix(prefix), query), func(page *page) error {
 		revision = page.Revision
+		reportRevision(options, revision)
 		for _, item := range page.Items {
 			if err := c.fetchValue(ctx, &item, revision); err != nil {
 				return err
@@ -193,7 +219,14 @@ func (c *Client) fetchValue(ctx context.Context, item *wireItem, revision int64)
 	return err
 }
 
-func (c *Client) download(ctx context.Context, key string, target io.Writer, query url.Values) (int64, error) {
+func (c *Client) download(ctx context.Context, key string, target io.Writer, query url.Values, options ...ReadOption) (int64, error) {
+	if laneOf(ctx) == ordinaryLane {
+		wait := &call{timeout: c.config.Timeout, deadline: time.Now().Add(c.config.Timeout)}
+		if err := c.enter(ctx, c.downloads, wait, "it waited for earlier downloads of this client"); err != nil {
+			return 0, err
+		}
+		defer func() { <-c.downloads }()
+	}
 	query.Set("raw", "true")
 	sink := &checkedSink{target: target}
 	for stalls := 0; stalls < stallsMax; stalls++ {
@@ -202,6 +235,7 @@ func (c *Client) download(ctx context.Context, key string, target io.Writer, que
 		if err := c.run(ctx, call, &body); err != nil {
 			return sink.written, err
 		}
+		reportRevision(options, call.storeRevision)
 		_, err := io.CopyN(io.Discard, &body, before)
 		if err == nil {
 			_, err = io.Copy(sink, &body)
@@ -212,8 +246,8 @@ func (c *Client) download(ctx context.Context, key string, target io.Writer, que
 		if sink.written > before {
 			stalls = 0
 		}
-		pinned(query, numberIn(body.Header, "X-Kvstore-Revision"))
-		c.cluster.demote(call.server)
+		pinned(query, call.storeRevision)
+		c.demote(body.attempt, body.heardAt)
 	}
 	return sink.written, errorf("unavailable", "the download keeps breaking after %d bytes", sink.written)
 }

@@ -1,40 +1,29 @@
 package kvstore
 
 import (
-	"context"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"time"
 )
 
-func newTransport(config Config) (*http.Transport, error) {
-	dialer := &net.Dialer{Timeout: config.Timeout}
-	transport := &http.Transport{DialContext: dialer.DialContext, TLSHandshakeTimeout: config.Timeout,
-		MaxIdleConnsPerHost: 256, IdleConnTimeout: 30 * time.Second, DisableCompression: true}
+// tlsSource returns a function that configures one connection.
+func tlsSource(config Config) (func() (*tls.Config, error), error) {
 	if config.TLSDir == "" {
-		return transport, nil
+		return func() (*tls.Config, error) { return cmp.Or(config.TLS.Clone(), &tls.Config{}), nil }, nil
 	}
 	folder, err := filepath.Abs(config.TLSDir)
 	if err == nil {
 		_, err = loadTLS(folder)
 	}
 	// Each connection reads the files again, so that the client follows their renewals.
-	transport.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-		files, err := loadTLS(folder)
-		if err != nil {
-			return nil, err
-		}
-		return (&tls.Dialer{NetDialer: dialer, Config: files}).DialContext(ctx, network, address)
-	}
-	return transport, err
+	return func() (*tls.Config, error) { return loadTLS(folder) }, err
 }
 
 func loadTLS(folder string) (*tls.Config, error) {

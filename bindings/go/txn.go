@@ -17,7 +17,37 @@ type Txn struct {
 }
 
 // Condition is a condition of a transaction. The methods of [Key] create them.
-type Condition struct{ fields map[string]any }
+type Condition struct{ fields, second map[string]any }
+
+// Operator is that of a comparison.
+type Operator struct{ sign string }
+
+// The operators.
+var (
+	Equal    = Operator{"="}
+	NotEqual = Operator{"!="}
+	Less     = Operator{"<"}
+	Greater  = Operator{">"}
+)
+
+// ValueIs is [Key.Value] with an operator that the compiler checks.
+func (k Key) ValueIs(o Operator, value []byte) Condition { return k.Value(o.sign, value) }
+
+// VersionIs is [Key.Version] with an operator that the compiler checks.
+func (k Key) VersionIs(o Operator, version int64) Condition { return k.Version(o.sign, version) }
+
+// CreateRevisionIs is [Key.CreateRevision] with an operator that the compiler checks.
+func (k Key) CreateRevisionIs(o Operator, revision int64) Condition {
+	return k.CreateRevision(o.sign, revision)
+}
+
+// ModRevisionIs is [Key.ModRevision] with an operator that the compiler checks.
+func (k Key) ModRevisionIs(o Operator, revision int64) Condition {
+	return k.ModRevision(o.sign, revision)
+}
+
+// LeaseIs compares the id of the key's lease, which is 0 without one.
+func (k Key) LeaseIs(o Operator, id int64) Condition { return k.compare("lease", o.sign, id) }
 
 // Value compares the key's value. The operator is "=", "!=", "<" or ">".
 func (k Key) Value(operator string, value []byte) Condition {
@@ -46,7 +76,7 @@ func (k Key) Exists() Condition { return k.Version(">", 0) }
 func (k Key) Absent() Condition { return k.Version("=", 0) }
 
 func (k Key) compare(target, operator string, value any) Condition {
-	return Condition{map[string]any{"key_base64": []byte(k), "target": target, "op": operator, "value": value}}
+	return Condition{fields: map[string]any{"key_base64": []byte(k), "target": target, "op": operator, "value": value}}
 }
 
 // Op is an operation of a transaction or a batch.
@@ -114,7 +144,13 @@ type TxnResult struct {
 
 // Txn runs a transaction atomically.
 func (c *Client) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
-	document := map[string]any{"compares": documents(txn.If), "then": documents(txn.Then), "else": documents(txn.Else)}
+	compares := []any{}
+	for _, condition := range txn.If {
+		if compares = append(compares, condition.fields); condition.second != nil {
+			compares = append(compares, condition.second)
+		}
+	}
+	document := map[string]any{"compares": compares, "then": documents(txn.Then), "else": documents(txn.Else)}
 	return c.runOps(ctx, post("/txn", document), slices.Concat(txn.Then, txn.Else), IdempotencyKey(txn.IdempotencyKey))
 }
 
@@ -128,10 +164,10 @@ func (c *Client) Batch(ctx context.Context, ops []Op, options ...WriteOption) ([
 	return done.Results, err
 }
 
-func documents[T Op | Condition](list []T) []any {
+func documents(list []Op) []any {
 	result := []any{}
 	for _, element := range list {
-		result = append(result, Op(element).fields)
+		result = append(result, element.fields)
 	}
 	return result
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"strings"
 	"sync"
+	"time"
 )
 
 // View is a copy of the keys with a prefix that follows their changes, a whole revision at a time.
@@ -15,6 +16,7 @@ import (
 type View struct {
 	client   *Client
 	prefix   string
+	watch    *watch
 	lifetime context.Context
 	end      context.CancelCauseFunc
 
@@ -31,7 +33,8 @@ func (c *Client) View(ctx context.Context, prefix string) (*View, error) {
 	if err := v.load(ctx); err != nil {
 		return nil, err
 	}
-	v.lifetime, v.end = c.link(context.Background())
+	v.watch = c.newWatch(Prefix(prefix))
+	v.lifetime, v.end = link(inLane(context.Background(), watchLane), c.lifetime)
 	go v.follow()
 	return v, nil
 }
@@ -42,6 +45,17 @@ func (v *View) Close() { v.end(ErrClosed) }
 // Err is nil while the view follows the changes. Otherwise it is the reason, such as
 // [ErrPermissionDenied].
 func (v *View) Err() error { return context.Cause(v.lifetime) }
+
+// DisconnectedFor is 0 while the view follows the cluster. Otherwise it is the time since it was
+// last known to do so.
+func (v *View) DisconnectedFor() time.Duration {
+	v.watch.mutex.Lock()
+	defer v.watch.mutex.Unlock()
+	if v.watch.isConnected && v.Err() == nil {
+		return 0
+	}
+	return max(time.Since(v.watch.currentAt), 1)
+}
 
 // Get returns the item of a whole key, including the prefix, without a request. The error is
 // [ErrNotFound] or that of [View.Err].
@@ -109,13 +123,14 @@ func (v *View) load(ctx context.Context) error {
 func (v *View) follow() {
 	err := v.applyChanges()
 	for errors.Is(err, ErrCompacted) || v.client.outlasts(err) {
+		v.watch.setConnected(false)
 		pause(v.lifetime, 0)
 		if err = v.load(v.lifetime); err == nil {
 			err = v.applyChanges()
 		}
 	}
 	if v.end(err); !errors.Is(v.Err(), ErrClosed) {
-		v.client.config.Logger.Error("a view has stopped", "prefix", v.prefix, "error", err)
+		v.client.logger().Error("a view has stopped", "prefix", v.prefix, "error", err)
 	}
 }
 
@@ -129,13 +144,11 @@ func (v *View) applyChanges() error {
 		}
 		pending = nil
 	}
-	for change, err := range v.client.Watch(v.lifetime, Prefix(v.prefix), FromRevision(v.revision+1)) {
-		if err != nil {
-			return err
-		}
+	v.watch.next, v.watch.delivered = v.revision+1, 0
+	return v.watch.deliverAll(v.lifetime, func(change Change) error {
 		if pending = append(pending, change); !change.More {
 			v.publish(change.Revision, apply)
 		}
-	}
-	return nil
+		return nil
+	})
 }

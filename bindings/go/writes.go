@@ -60,14 +60,16 @@ func write(method, path string, options []WriteOption) *call {
 		if _, err := rand.Read(random[:]); err != nil {
 			panic(err)
 		}
-		c.idempotencyKey = hex.EncodeToString(random[:])
+		c.idempotencyKey, c.hasRandomKey = hex.EncodeToString(random[:]), true
 	}
 	return c
 }
 
 // Put stores a value, and returns the new version.
 func (c *Client) Put(ctx context.Context, key string, value []byte, options ...WriteOption) (Item, error) {
-	item, err := c.put(ctx, key, func() io.Reader { return bytes.NewReader(value) }, int64(len(value)), options)
+	call := write("PUT", keyPath(key), options)
+	call.allowSharing(key, value)
+	item, err := c.put(ctx, call, func() io.Reader { return bytes.NewReader(value) }, int64(len(value)))
 	if err == nil {
 		item.Value = value
 	}
@@ -91,7 +93,9 @@ func (c *Client) Upload(ctx context.Context, key string, source io.ReaderAt, siz
 	upload, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	body := func() io.Reader { return io.NewSectionReader(checkedSource{source, abort}, 0, size) }
-	item, err := c.put(upload, key, body, size, options)
+	call := write("PUT", keyPath(key), options)
+	call.hasSource = true
+	item, err := c.put(upload, call, body, size)
 	if cause := context.Cause(upload); err != nil && cause != nil && ctx.Err() == nil {
 		err = fmt.Errorf("cannot read the value: %w (%w)", cause, err)
 	}
@@ -112,18 +116,19 @@ func (s checkedSource) ReadAt(buffer []byte, offset int64) (int, error) {
 	return n, err
 }
 
-func (c *Client) put(ctx context.Context, key string, body func() io.Reader, size int64, options []WriteOption) (Item, error) {
-	call := write("PUT", keyPath(key), options)
+func (c *Client) put(ctx context.Context, call *call, body func() io.Reader, size int64) (Item, error) {
 	call.body, call.size = body, size
-	var result wireItem
+	var result writeResult
 	err := c.run(ctx, call, &result)
 	return result.item(), err
 }
 
 // Delete removes a key, and reports whether it existed.
 func (c *Client) Delete(ctx context.Context, key string, options ...WriteOption) (bool, error) {
-	var result struct{ Deleted int }
-	err := c.run(ctx, write("DELETE", keyPath(key), options), &result)
+	var result writeResult
+	call := write("DELETE", keyPath(key), options)
+	call.allowSharing(key, nil)
+	err := c.run(ctx, call, &result)
 	return result.Deleted != 0, err
 }
 
@@ -131,7 +136,7 @@ func (c *Client) Delete(ctx context.Context, key string, options ...WriteOption)
 func (c *Client) DeletePrefix(ctx context.Context, prefix string, options ...WriteOption) (int, error) {
 	call := write("DELETE", "/kv", options)
 	call.query.Set("prefix", prefix)
-	var result struct{ Deleted int }
+	var result writeResult
 	err := c.run(ctx, call, &result)
 	return result.Deleted, err
 }
@@ -141,7 +146,7 @@ func (c *Client) DeletePrefix(ctx context.Context, prefix string, options ...Wri
 // change ends the update.
 func (c *Client) Update(ctx context.Context, key string, change func(Item) ([]byte, error)) (Item, error) {
 	for conflicts := 0; ; conflicts++ {
-		old, err := c.get(ctx, key, linearizable())
+		old, _, err := c.get(ctx, key, linearizable())
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			return Item{}, err
 		}
