@@ -40,14 +40,17 @@ def tsc(folder, *arguments):
     run(folder, modules / ".bin/tsc", "--typeRoots", modules / "@types", *arguments)
 
 
-def compile_typescript(folder, name):
-    tsc(folder, "--strict", "--module", "nodenext", "--target", "es2022", "--types", "node", name)
+def compile_typescript(folder, *arguments):
+    tsc(folder, "--strict", "--module", "nodenext", "--target", "es2022", "--types", "node", *arguments)
 
 
 def typescript_package():
     def build(folder):
-        tsc(BINDINGS / "typescript", "--outDir", folder / "bindings/typescript/dist")
+        shutil.copytree(BINDINGS / "typescript", folder / "bindings/typescript", ignore=shutil.ignore_patterns("dist"))
         shutil.copy(ROOT / "package.json", folder)
+        (folder / "node_modules").symlink_to(tools.node_modules())
+        run(folder, "npm", "run", "prepare")
+        (folder / "node_modules").unlink()
 
     digest = hashlib.sha256(b"".join(map(Path.read_bytes, [ROOT / "package.json", *sources("typescript")]))).hexdigest()
     return tools.installed("kvstore-client", digest, build)
@@ -68,7 +71,7 @@ def build(language, text, folder):
     shutil.copytree(typescript_package(), folder / "node_modules/kvstore-client")
     (folder / ("main.mts" if language == "typescript" else "main.mjs")).write_text(text)
     if language == "typescript":
-        compile_typescript(folder, "main.mts")
+        compile_typescript(folder, "--skipLibCheck", "main.mts")  # packages_test.py checks the declarations
     return ["node", folder / "main.mjs"]
 
 
@@ -78,20 +81,24 @@ def environment(**settings):
 
 
 @functools.cache
-def _driver_command(language):
+def driver_command(language):
     if language == "cpp":
         return [BUILD / "bin/library_driver"]
+    if language == "asyncio":
+        return ["env", "KVS_ASYNCIO=1", *driver_command("python")]
     kind, name = {"python": ("python", "driver.py"), "go": ("go", "go/main.go"),
                   "typescript": ("javascript", "driver.mjs")}[language]
     atexit.register(shutil.rmtree, folder := Path(tempfile.mkdtemp(prefix="kvs-driver.")))
-    return build(kind, (DRIVERS / name).read_text(), folder / language)
+    drivers = Path(os.environ.get("KVS_DRIVERS", DRIVERS))  # those of a release
+    return build(kind, (drivers / name).read_text(), folder / language)
 
 
 class Driver(Program):
     """A client of one library.  `settings` become its variables KVSTORE_*."""
 
     def __init__(self, language, timeout=15, **settings):
-        super().__init__([*_driver_command(language), timeout], env=environment(**settings))
+        command = ["prlimit", "--nofile=1024", *driver_command(language), timeout]
+        super().__init__(command, env=environment(**settings))
 
     def start(self, call, **arguments):
         defaults = {"key": "", "value": "", "revision": 0, "count": 0, "ttl": 600}

@@ -1,16 +1,21 @@
-import { type Call, Caller, post } from "./caller.js";
+import "./dispose.js";
+
+import { type Call, type Lane, post } from "./call.js";
+import { Caller } from "./caller.js";
 import { ConditionFailedError, LeaseNotFoundError } from "./errors.js";
+import { fetchTransport } from "./fetch.js";
 import { Lease, Lock, readQueue, waitForQueue } from "./leases.js";
 import { type ClientOptions, headerValue, settingsOf } from "./options.js";
 import type { Platform } from "./platform.js";
 import { LINEARIZABLE, Reads } from "./reads.js";
-import { pause, until } from "./signals.js";
-import { type Operation, type Result, resultOf, type Txn, type TxnResult } from "./txn.js";
+import { interruptible, linger, pause, until } from "./signals.js";
+import { comparesOf, type Operation, type Result, resultOf, type Txn, type TxnResult } from "./txn.js";
 import {
   type CallOptions, type Change, type DeleteOptions, Item, type Keys, type LeaseOptions, type ListOptions,
-  type PutOptions, type ReadOptions, type Source, type Value, type WatchOptions, type WriteOptions,
+  type PutOptions, type ReadOptions, type Snapshot, type Source, type Value, type WatchOptions, type WriteOptions,
 } from "./types.js";
 import { View } from "./view.js";
+import { Watcher } from "./watch.js";
 import {
   checkKey, checkOptions, duration, keyPath, type Query, selector, valueBytes, type WireItem, type WirePage, type WireResult,
 } from "./wire.js";
@@ -25,7 +30,7 @@ export class BaseClient {
   constructor(options: ClientOptions, platform: Platform) {
     const settings = settingsOf(options, platform);
     this.#platform = platform;
-    this.#caller = new Caller(settings, platform.connect(settings.tls));
+    this.#caller = new Caller(settings, settings.fetch ? fetchTransport(settings.fetch as typeof fetch) : platform.connect(settings));
     this.#read = { consistency: options.consistency, max_staleness: duration(options.maxStalenessMs) };
   }
 
@@ -34,10 +39,21 @@ export class BaseClient {
     this.#caller.close();
   }
 
+  /** Closes it, for `await using`. It takes up to a second for waiters to leave their queues. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#caller.close();
+  }
+
   /** Returns the item of a key, or undefined if it does not exist. */
   async get(key: string, options: ReadOptions = {}): Promise<Item | undefined> {
     const { revision, signal } = checkOptions(options, "revision", "signal");
-    return new Reads(this.#caller, signal).get(key, { ...this.#read, revision });
+    return (await new Reads(this.#caller, signal).get(key, { revision, ...this.#read })).items[0];
+  }
+
+  /** Returns the items of a key or a prefix with the store's revision, even if there are none. */
+  async snapshot(keys: Keys, options: CallOptions = {}): Promise<Snapshot> {
+    const reads = new Reads(this.#caller, checkOptions(options, "signal").signal);
+    return typeof keys === "string" ? reads.get(keys, this.#read) : reads.snapshot(keys.prefix, this.#read);
   }
 
   /** Stores a value, and returns the new version. */
@@ -48,7 +64,7 @@ export class BaseClient {
 
   /** Deletes a key or a prefix, and returns the number of deleted keys. */
   async delete(keys: Keys, options: DeleteOptions = {}): Promise<number> {
-    const target = typeof keys === "string" ? { path: keyPath(keys) } : { path: "/kv", query: selector(keys) };
+    const target = typeof keys === "string" ? { path: keyPath(keys), key: sharedKey(keys, options) } : { path: "/kv", query: selector(keys) };
     const call = { method: "DELETE", ...target, headers: conditions(options), ...this.#write(options, ["ifRevision"]) };
     return (await this.#caller.run<{ deleted: number }>(call)).deleted;
   }
@@ -61,7 +77,7 @@ export class BaseClient {
     options: CallOptions = {}): Promise<Item> {
     const { signal } = checkOptions(options, "signal");
     for (let conflicts = 0; ; await pause(conflicts++, signal)) {
-      const old = await new Reads(this.#caller, signal).get(key, LINEARIZABLE);
+      const { items: [old] } = await new Reads(this.#caller, signal).get(key, LINEARIZABLE);
       const value = await change(old);
       try {
         return await this.put(key, value, { ifRevision: old?.modRevision ?? 0, ttlMs: old?.ttlMs, lease: old?.lease, signal });
@@ -91,7 +107,7 @@ export class BaseClient {
   /** Atomically runs `then` if all conditions hold, and `else` if not. */
   async txn({ if: compares, ...branches }: Txn, options: WriteOptions = {}): Promise<TxnResult> {
     const operations = [...branches.then ?? [], ...branches.else ?? []];
-    const call = post("/txn", { compares, ...branches }, this.#write(options, [], operations));
+    const call = post("/txn", { compares: compares?.flatMap(comparesOf), ...branches }, this.#write(options, [], operations));
     const done = await this.#caller.run<Omit<TxnResult, "results"> & { results: WireResult[] }>(call);
     return { ...done, results: done.results.map((result) => resultOf(result, call)) };
   }
@@ -112,8 +128,8 @@ export class BaseClient {
 
   /** Yields a value in pieces. A missing key throws a `KvstoreError` with the code "not_found". */
   download(key: string, options: ReadOptions = {}): AsyncGenerator<Uint8Array> {
-    const { revision, signal } = checkOptions(options, "revision", "signal");
-    return new Reads(this.#caller, signal).download(key, { ...this.#read, revision });
+    const query = { ...this.#read, revision: checkOptions(options, "revision", "signal").revision };
+    return interruptible(options.signal, (signal) => new Reads(this.#caller, signal).download(key, query));
   }
 
   /** Yields the retained changes of a key or a prefix, newest first. */
@@ -133,8 +149,14 @@ export class BaseClient {
 
   /** Yields each change once and in order, also across outages. Throws `CompactedError` if some are gone. */
   watch(keys: Keys, options: WatchOptions = {}): AsyncGenerator<Change> {
-    checkOptions(options, "fromRevision", "signal");
-    return new Reads(this.#caller, options.signal).watch(keys, options.fromRevision);
+    const { fromRevision } = checkOptions(options, "fromRevision", "signal");
+    return interruptible(options.signal, (signal) => new Watcher(this.#caller, keys, signal).changes(fromRevision));
+  }
+
+  /** Like `watch()`, but it starts now: it has every change after this call. */
+  async openWatch(keys: Keys, options: CallOptions = {}): Promise<AsyncGenerator<Change>> {
+    const { signal } = checkOptions(options, "signal");
+    return this.watch(keys, { signal, fromRevision: await new Reads(this.#caller, signal).revision() + 1 });
   }
 
   /** Reads the keys with a prefix, and keeps the copy current until its `close()`. */
@@ -153,19 +175,32 @@ export class BaseClient {
     return this.campaign(name, this.#platform.identity(), options);
   }
 
+  /** Like `lock()`, but returns undefined if the lock is taken. */
+  tryLock(name: string, options: LeaseOptions = {}): Promise<Lock | undefined> {
+    return this.#contend(name, this.#platform.identity(), options, false);
+  }
+
   /** Waits to win an election. It is a `lock()`, whose value the others read with `leader()`. */
   async campaign(name: string, value: Value, options: LeaseOptions = {}): Promise<Lock> {
+    return (await this.#contend(name, value, options, true))!;
+  }
+
+  async #contend(name: string, value: Value, options: LeaseOptions, waits: boolean): Promise<Lock | undefined> {
+    const caller = this.#caller, bytes = valueBytes(value), prefix = `${checkKey(name)}/`;
     for (const { signal } = options; ; await pause(0, signal)) {
-      let lock: Lock | undefined;
+      let lock: Lock | undefined, isFirst = false;
       try {
-        lock = await this.#grant(Lock, options);
-        const own = await this.put(`${checkKey(name)}/${lock.id}`, value, { lease: lock.id, signal });
-        await until(lock.acquire(this.#caller, name, own), signal);
-        return lock;
+        caller.leaving.add(lock = await this.#grant(Lock, options, "watch"));
+        const own = new Item(await this.#put(prefix + lock.id, bytes, { lease: lock.id, signal }, "watch"));
+        isFirst = await until(lock.acquire(caller, name, own, waits, this.txn.bind(this)), signal);
+        return isFirst ? lock : undefined;
       } catch (error) {
-        // An outage must not hold up a caller that has given up.
-        if (lock) await until(lock.release(), AbortSignal.timeout(1000)).catch(() => {});
-        if (!(error instanceof LeaseNotFoundError)) this.#caller.outlast(error, signal);
+        if (error instanceof LeaseNotFoundError) continue;
+        if (!waits) throw error;
+        caller.outlast(error, signal);
+      } finally {
+        if (lock && isFirst) caller.leaving.delete(lock);
+        else if (lock) await linger(lock.release());
       }
     }
   }
@@ -177,14 +212,17 @@ export class BaseClient {
   }
 
   /** Yields the `leader()` now, and whenever it has changed. */
-  async* observe(name: string, options: CallOptions = {}): AsyncGenerator<Item | undefined> {
-    const { signal } = checkOptions(options, "signal");
+  observe(name: string, options: CallOptions = {}): AsyncGenerator<Item | undefined> {
+    return interruptible(checkOptions(options, "signal").signal, (signal) => this.#observe(name, signal));
+  }
+
+  async* #observe(name: string, signal: AbortSignal): AsyncGenerator<Item | undefined> {
     for (let reported = ""; ;) {
       const { queue: [leader], revision } = await waitForQueue(this.#caller, name, signal);
       const state = `${leader?.key} ${leader?.modRevision}`;
       if (state !== reported) yield leader;
       reported = state;
-      await new Reads(this.#caller, signal).waitForChange({ prefix: `${name}/` }, revision);
+      await new Watcher(this.#caller, { prefix: `${name}/` }, signal).nextChange(revision);
     }
   }
 
@@ -195,20 +233,24 @@ export class BaseClient {
     return { signal, idempotencyKey: headerValue("the idempotency key", idempotencyKey || this.#platform.randomId()) };
   }
 
-  #put(key: string, body: Uint8Array | Source, options: PutOptions): Promise<WireItem> {
+  #put(key: string, body: Uint8Array | Source, options: PutOptions, lane?: Lane): Promise<WireItem> {
     const query = { ttl: duration(options.ttlMs), lease: options.lease };
     // With the type of a JSON file, the server would expect its own document.
-    const headers = { ...conditions(options), "Content-Type": "application/octet-stream" };
+    const headers = { "Content-Type": "application/octet-stream", ...conditions(options) };
     const write = this.#write(options, ["ttlMs", "lease", "ifRevision", "ifAbsent"]);
-    return this.#caller.run({ method: "PUT", path: keyPath(key), query, body, headers, ...write });
+    return this.#caller.run({ method: "PUT", path: keyPath(key), query, body, headers, lane, key: sharedKey(key, options), ...write });
   }
 
-  async #grant<T>(Kind: new (...args: ConstructorParameters<typeof Lease>) => T, options: LeaseOptions): Promise<T> {
+  async #grant<T>(Kind: new (...args: ConstructorParameters<typeof Lease>) => T, options: LeaseOptions, lane?: Lane): Promise<T> {
     checkOptions(options, "ttlMs", "signal");
-    const { ttlMs = 15_000, signal } = options, call = post("/leases", { ttl: duration(ttlMs) }, { signal });
+    const { ttlMs = 15_000, signal } = options, call = post("/leases", { ttl: duration(ttlMs) }, { signal, lane });
     const { id } = await this.#caller.run<{ id: number }>(call);
     return new Kind(this.#caller, BigInt(id), ttlMs, call.sent!);
   }
+}
+
+function sharedKey(key: string, { ifRevision, ifAbsent, idempotencyKey }: PutOptions): string | undefined {
+  return ifRevision === undefined && !ifAbsent && !idempotencyKey ? key : undefined;
 }
 
 function conditions({ ifRevision, ifAbsent }: PutOptions): Record<string, string> {

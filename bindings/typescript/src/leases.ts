@@ -1,10 +1,12 @@
 // Leases that renew themselves, and the queue of a lock.
-import type { Call, Caller } from "./caller.js";
+import type { Call, Lane } from "./call.js";
+import type { Caller } from "./caller.js";
 import { CompactedError, KvstoreError, LeaseNotFoundError, UnavailableError } from "./errors.js";
 import { Reads } from "./reads.js";
 import { childOf, onAbort, sleep, until } from "./signals.js";
-import { type Condition, key } from "./txn.js";
-import type { CallOptions, Item } from "./types.js";
+import { type Condition, key, op, type Txn, type TxnResult } from "./txn.js";
+import type { CallOptions, Item, Value } from "./types.js";
+import { Watcher } from "./watch.js";
 
 // The rest of the TTL allows for clock drift, and for the holder to stop.
 const TRUSTED_SHARE = 0.9;
@@ -20,6 +22,9 @@ export class Lease {
   readonly #lifetime: AbortController;
   readonly #ttlMs: number;
   #renewed: number;
+  #revocation?: Promise<void>;
+  #mayHaveRevoked?: boolean;
+  #wasGone = false;
 
   /** @internal */
   constructor(caller: Caller, id: bigint, ttlMs: number, sent: number) {
@@ -27,6 +32,7 @@ export class Lease {
     this.#lifetime = childOf(caller.closed);
     this.signal = this.#lifetime.signal;
     this.#lost = new Promise((resolve) => onAbort(this.signal, () => resolve(this.signal.reason)));
+    onAbort(this.signal, () => this.lost && caller.settings.logger?.warn(`lease ${id} is lost: ${this.signal.reason.message}`));
     this.endWith(this.#renew());
     this.endWith(this.#expire());
   }
@@ -44,19 +50,45 @@ export class Lease {
     return until(this.#lost, signal);
   }
 
+  /** True if it ended before the program released it. Read it after `release()`, too. */
+  get lost(): boolean {
+    return this.#wasGone || (!this.held && this.signal.reason.code !== "closed");
+  }
+
   /** Revokes it. If that fails, it warns, and the lease expires. */
-  async release(): Promise<void> {
-    const { settings } = this.#caller, timeoutMs = Math.min(this.#ttlMs, settings.timeoutMs);
-    this.#lifetime.abort(new KvstoreError(`lease ${this.id} was released`, "closed"));
-    await this.#caller.run({ method: "DELETE", path: `/leases/${this.id}`, timeoutMs }).catch(({ code, message }) => {
-      if (code === "lease_not_found" || code === "closed") return;
-      settings.warn(`lease ${this.id} was not revoked, and will expire: ${message}`);
+  release(): Promise<void> {
+    if (this.held) this.#lifetime.abort(new KvstoreError(`lease ${this.id} was released`, "closed"));
+    return (this.#revocation ??= this.#revoke());
+  }
+
+  /** Releases it, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.release();
+  }
+
+  async #revoke(): Promise<void> {
+    const { settings, leaving } = this.#caller, timeoutMs = Math.min(this.#ttlMs, settings.timeoutMs);
+    const call: Call = { method: "DELETE", path: `/leases/${this.id}`, timeoutMs, lane: "revocation", lingers: true, isWrite: true };
+    leaving.add(this);
+    const isGone = await this.#caller.run<{ deleted: number }>(call).then(({ deleted }) => !deleted && this instanceof Lock, (error) => {
+      if (error.code === "lease_not_found") return true;
+      this.#revocation = undefined;
+      if (error.code !== "closed") settings.warn(`lease ${this.id} was not revoked, and will expire: ${error.message}`);
+      return false;
     });
+    leaving.delete(this);
+    this.#mayHaveRevoked ||= call.mayHaveHappened;
+    this.#wasGone = isGone && !this.#mayHaveRevoked;
+  }
+
+  /** @internal */
+  protected end(reason: KvstoreError): void {
+    this.#lifetime.abort(reason);
   }
 
   /** @internal */
   protected endWith(work: Promise<void>): void {
-    work.catch((error) => this.#lifetime.abort(error));
+    work.catch((error) => this.end(error));
   }
 
   #leftMs(): number {
@@ -71,16 +103,20 @@ export class Lease {
     for (const { signal, id } = this; ;) {
       await sleep(this.#renewed + this.#ttlMs / 3 - performance.now(), signal);
       if (!this.held) return;
-      const call: Call = { method: "POST", path: `/leases/${id}/keepalive`, timeoutMs: this.#leftMs(), signal };
+      const call: Call = { method: "POST", path: `/leases/${id}/keepalive`, timeoutMs: this.#leftMs(), signal, lane: "renewal" };
       await this.#caller.run(call);
       if (this.held) this.#renewed = call.sent!;
     }
   }
 }
 
+/** @internal */
+type Transact = (txn: Txn, options: CallOptions) => Promise<TxnResult>;
+
 /** A lock that is held, or an election that was won. */
 export class Lock extends Lease {
   #own!: Item;
+  #transact!: Transact;
 
   /** The holder's key. */
   get key(): string {
@@ -94,30 +130,47 @@ export class Lock extends Lease {
 
   /** A condition for transactions that holds only while the lock does. */
   get guard(): Condition {
-    return key(this.key).createRevision("=", this.fencingToken);
+    return Object.assign(key(this.key).createRevision("=", this.fencingToken), { lease: String(this.id) });
   }
 
-  /** @internal */
-  async acquire(caller: Caller, name: string, own: Item): Promise<void> {
-    this.#own = own;
-    await until(new Promise<void>((onFirst) => this.endWith(this.#follow(caller, name, onFirst))), this.signal);
+  /** Replaces the value that `leader()` returns. Throws `LeaseNotFoundError` if the lock is lost. */
+  async proclaim(value: Value, options: CallOptions = {}): Promise<void> {
+    const txn = { if: [this.guard], then: [op.put(this.key, value, { lease: this.id })] };
+    if (this.held && (await this.#transact(txn, options)).succeeded) return;
+    throw new LeaseNotFoundError(`the lock ${JSON.stringify(this.key)} is no longer held`, "lease_not_found");
+  }
+
+  /** @internal Returns false if the lock is taken, and `waits` is false. */
+  async acquire(caller: Caller, name: string, own: Item, waits: boolean, transact: Transact): Promise<boolean> {
+    [this.#own, this.#transact] = [own, transact];
+    if (!waits && !this.#owns((await readQueue(caller, name, this.signal, "watch")).queue[0])) return false;
+    const first = new Promise<void>((onFirst) => this.endWith(this.#follow(caller, name, onFirst)));
+    if (waits) await until(first, this.signal);
     if (!this.held) throw this.signal.reason;
+    return true;
+  }
+
+  #owns(item?: Item): boolean {
+    return item?.createRevision === this.fencingToken && item.lease === this.id;
   }
 
   async #follow(caller: Caller, name: string, onFirst: () => void): Promise<void> {
     for (;;) {
       const { queue, revision } = await waitForQueue(caller, name, this.signal);
-      const place = queue.findIndex((item) => item.key === this.key && item.createRevision === this.fencingToken);
-      if (place < 0) throw new LeaseNotFoundError(`the key ${JSON.stringify(this.key)} was deleted`, "lease_not_found");
+      const place = queue.findIndex((item) => this.#owns(item));
+      if (place < 0) break;
       if (place === 0) onFirst();
-      await new Reads(caller, this.signal).waitForChange(queue[Math.max(place - 1, 0)].key, revision);
+      const change = await new Watcher(caller, queue[Math.max(place - 1, 0)].key, this.signal).nextChange(revision);
+      if (place === 0 && change && !this.#owns(change.item)) break;
     }
+    this.end(new LeaseNotFoundError(`the key ${JSON.stringify(this.key)} was deleted or put without its lease`, "lease_not_found"));
+    await this.release(); // or a put with the lease would bring the key back to the head of the queue
   }
 }
 
 /** @internal Returns the holder and the waiters in order. */
-export async function readQueue(caller: Caller, name: string, signal?: AbortSignal) {
-  const { items, revision } = await new Reads(caller, signal).snapshot(`${name}/`);
+export async function readQueue(caller: Caller, name: string, signal?: AbortSignal, lane?: Lane) {
+  const { items, revision } = await new Reads(caller, signal, lane).snapshot(`${name}/`);
   // etcd's clients write the lease in hexadecimal.
   const queue = items.filter(({ key, lease }) => lease && [10, 16].some((base) => key === `${name}/${lease.toString(base)}`));
   return { queue: queue.sort((a, b) => a.createRevision - b.createRevision), revision };
@@ -127,7 +180,7 @@ export async function readQueue(caller: Caller, name: string, signal?: AbortSign
 export async function waitForQueue(caller: Caller, name: string, signal?: AbortSignal) {
   for (;;) {
     try {
-      return await readQueue(caller, name, signal);
+      return await readQueue(caller, name, signal, "watch");
     } catch (error) {
       if (!(error instanceof CompactedError)) caller.outlast(error, signal);
     }

@@ -1,4 +1,5 @@
 // What differs between Node.js and browsers.
+import type { Settings } from "./options.js";
 import type { Source } from "./types.js";
 
 export interface Request {
@@ -12,7 +13,7 @@ export interface Request {
 export interface Reply {
   status: number;
   header(lowerCaseName: string): string | undefined;
-  text(): Promise<string>;
+  text(onProgress: (length: number) => void): Promise<string>;
   pieces(): AsyncIterator<Uint8Array>;
 }
 
@@ -22,7 +23,10 @@ export interface Exchange {
   mayHaveBeenSent: boolean;
   /** The platform may have sent the request again after losing a response. */
   mayRepeat?: boolean;
-  abort(reason: Error): void;
+  /** Also closes its connection, if possible. */
+  abort(): void;
+  /** Closes the idle connections to its server, except those on which another node has responded since. */
+  distrust?(since: number): void;
 }
 
 export interface Transport {
@@ -35,6 +39,6 @@ export interface Platform {
   /** Identifies this program as the holder of a lock. */
   identity(): string;
   randomId(): string;
-  readFile(path: string): string;
-  connect(tlsFolder: string): Transport;
+  file(path: string): { read(): string; isRegular: boolean };
+  connect(settings: Settings): Transport;
 }

@@ -1,4 +1,7 @@
 // Waits that a signal can end.
+import { type Call, unavailable } from "./call.js";
+
+const LINGER_MS = 1000;
 const TIMER_MS_MAX = 2 ** 31 - 1;
 const listeners = new WeakMap<AbortSignal, Set<() => void>>();
 
@@ -35,6 +38,65 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   });
 }
 
-export function pause(attempt: number, signal?: AbortSignal): Promise<void> {
-  return sleep((0.5 + Math.random() / 2) * Math.min(50 * 2 ** attempt, 500), signal);
+export const backoffMs = (attempt: number) => (0.5 + Math.random() / 2) * Math.min(50 * 2 ** attempt, 500);
+
+export const pause = (attempt: number, signal?: AbortSignal) => sleep(backoffMs(attempt), signal);
+
+/** Waits briefly for a clean-up. An outage must not hold up a caller that has given up. */
+export const linger = (work: Promise<unknown>) => until(work, AbortSignal.timeout(LINGER_MS)).catch(() => {});
+
+/** Lets `return()` and `throw()` end a generator that is waiting. They would otherwise queue behind its `next()`. */
+export function interruptible<T>(parent: AbortSignal | undefined,
+  produce: (signal: AbortSignal) => AsyncGenerator<T>): AsyncGenerator<T> {
+  const controller = new AbortController(), stopped = new Error("the reader has stopped");
+  async function* run() {
+    const remove = onAbort(parent, () => controller.abort(parent?.reason));
+    try {
+      yield* produce(controller.signal);
+    } catch (error) {
+      if (error !== stopped) throw error;
+    } finally {
+      remove();
+    }
+  }
+  const generator: AsyncGenerator<T> = run();
+  for (const name of ["return", "throw"] as const) {
+    const end = generator[name].bind(generator);
+    generator[name] = (value: unknown) => {
+      controller.abort(stopped);
+      return end(value);
+    };
+  }
+  return Object.assign(generator, { [Symbol.asyncDispose]: async () => void await generator.return(undefined) });
+}
+
+/** A fair semaphore. */
+export class Slots {
+  readonly #waiters = new Set<() => void>();
+  used = 0;
+
+  constructor(private readonly size: number) {}
+
+  /** Returns nothing if a slot was free. */
+  enter(call: Call, reason: string): Promise<void> | void {
+    call.signal?.throwIfAborted();
+    if (this.used < this.size) return void this.used++;
+    return new Promise((resolve, reject) => {
+      const end = () => {
+        clearTimeout(timer);
+        remove();
+        this.#waiters.delete(admit);
+      };
+      const admit = () => resolve(end()), refuse = (error: unknown) => [end(), reject(error)];
+      const leftMs = Math.min(Math.max(Math.ceil(call.deadline! - performance.now()), 0), TIMER_MS_MAX);
+      const timer = setTimeout(() => refuse(unavailable(call, reason)), leftMs);
+      const remove = onAbort(call.signal, () => refuse(call.signal?.reason));
+      this.#waiters.add(admit);
+    });
+  }
+
+  leave(): void {
+    for (const admit of this.#waiters) return admit();
+    this.used--;
+  }
 }

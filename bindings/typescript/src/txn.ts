@@ -1,4 +1,4 @@
-import { type Call, unknownOutcome } from "./caller.js";
+import { type Call, unknownOutcome } from "./call.js";
 import type { KvstoreError } from "./errors.js";
 import { type Expiry, Item, type Keys, type Value } from "./types.js";
 import { checkOptions, duration, errorOf, keyBytes, toBase64, valueBytes, type WireResult } from "./wire.js";
@@ -68,6 +68,11 @@ export function key(name: string) {
     /** Compares the revision of the key's last change. */
     modRevision: (op: Operator, revision: number) => compare("mod_revision", op, revision),
   };
+}
+
+/** @internal A lock's guard also has its lease, which is a second compare. */
+export function comparesOf({ lease, ...compare }: Condition & { lease?: string }): object[] {
+  return lease ? [compare, { ...compare, target: "lease", value: Number(lease) }] : [compare];
 }
 
 /** Creates operations. Only a transaction accepts a prefix. */

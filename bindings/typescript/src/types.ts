@@ -73,7 +73,7 @@ export interface LeaseOptions extends CallOptions {
   ttlMs?: number;
 }
 
-const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+let decoder: TextDecoder | undefined; // jsdom lacks the class, but must be able to load this
 
 /** A version of a key. */
 export class Item {
@@ -90,9 +90,11 @@ export class Item {
   /** The TTL that the key was put with. */
   readonly ttlMs?: number;
   readonly #value?: Uint8Array;
+  readonly #storeRevision: number;
 
   /** @internal */
-  constructor(wire: WireItem, value?: Uint8Array) {
+  constructor(wire: WireItem, value?: Uint8Array, storeRevision = wire.mod_revision) {
+    this.#storeRevision = storeRevision;
     this.key = keyOf(wire);
     this.createRevision = wire.create_revision;
     this.modRevision = wire.mod_revision;
@@ -100,6 +102,11 @@ export class Item {
     this.lease = wire.lease ? BigInt(wire.lease) : undefined;
     this.ttlMs = wire.ttl_ms;
     this.#value = typeof wire.value === "string" ? fromBase64(wire.value) : value;
+  }
+
+  /** A revision at which this version was current; after `get()` and `list()`, that of the store. */
+  get storeRevision(): number {
+    return this.#storeRevision;
   }
 
   /** The value. Throws if the response did not include it. */
@@ -111,6 +118,7 @@ export class Item {
 
   /** The value, decoded as UTF-8. */
   get text(): string {
+    decoder ??= new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
     return decoder.decode(this.value);
   }
 
@@ -123,6 +131,14 @@ export class Item {
   json<T = unknown>(): T {
     return JSON.parse(this.text.replace(/^\ufeff/, ""));
   }
+}
+
+/** The state of a key or a prefix. */
+export interface Snapshot {
+  /** In the order of their keys. */
+  items: Item[];
+  /** The store's revision. Watch from the next one. */
+  revision: number;
 }
 
 /** A put or a deletion of one key. */

@@ -1,8 +1,9 @@
 import type { Caller } from "./caller.js";
 import { CompactedError, KvstoreError } from "./errors.js";
 import { Reads } from "./reads.js";
-import { childOf, onAbort, pause, until } from "./signals.js";
+import { childOf, interruptible, onAbort, pause, until } from "./signals.js";
 import type { CallOptions, Change, Item } from "./types.js";
+import { Watcher } from "./watch.js";
 
 /**
  * A copy of the keys with a prefix that follows their changes, a whole revision at a time.
@@ -13,6 +14,7 @@ import type { CallOptions, Change, Item } from "./types.js";
 export class View {
   readonly #lifetime: AbortController;
   readonly #prefix: string;
+  readonly #watcher: Watcher;
   #items = new Map<string, Item>();
   #revision = 0;
   #changed = Promise.resolve();
@@ -22,6 +24,7 @@ export class View {
   constructor(caller: Caller, prefix: string, first: { items: Item[]; revision: number }) {
     this.#lifetime = childOf(caller.closed);
     this.#prefix = prefix;
+    this.#watcher = new Watcher(caller, { prefix }, this.#lifetime.signal);
     this.#replace(first);
     onAbort(this.#lifetime.signal, () => this.#notify());
     this.#follow(caller, prefix).catch((error) => this.#lifetime.abort(error));
@@ -30,6 +33,11 @@ export class View {
   /** The revision of the latest change, or of the latest complete read. */
   get revision(): number {
     return this.#revision;
+  }
+
+  /** Undefined while it follows the cluster. Otherwise the time since it was last known to do so. */
+  get disconnectedForMs(): number | undefined {
+    return this.#watcher.isConnected && !this.#lifetime.signal.aborted ? undefined : performance.now() - this.#watcher.currentAt;
   }
 
   /** Returns the item of a whole key, including the prefix, without a request. */
@@ -48,7 +56,11 @@ export class View {
   }
 
   /** Yields a snapshot now, and after changes until `close()`. A slow reader skips to the newest. */
-  async* updates({ signal }: CallOptions = {}): AsyncGenerator<Map<string, Item>> {
+  updates(options: CallOptions = {}): AsyncGenerator<Map<string, Item>> {
+    return interruptible(options.signal, (signal) => this.#updates(signal));
+  }
+
+  async* #updates(signal: AbortSignal): AsyncGenerator<Map<string, Item>> {
     while (this.#lifetime.signal.reason?.code !== "closed") {
       const changed = this.#changed;
       yield this.snapshot();
@@ -59,6 +71,11 @@ export class View {
   /** Stops following the changes. */
   close(): void {
     this.#lifetime.abort(new KvstoreError("the view is closed", "closed"));
+  }
+
+  /** Closes it, for `using`. */
+  [Symbol.dispose](): void {
+    this.close();
   }
 
   #publish(revision: number): void {
@@ -73,12 +90,12 @@ export class View {
   }
 
   async #follow(caller: Caller, prefix: string): Promise<void> {
-    const { signal } = this.#lifetime, reads = new Reads(caller, signal);
+    const { signal } = this.#lifetime, reads = new Reads(caller, signal, "watch");
     for (let isOutdated = false; ; isOutdated = true) {
       try {
         if (isOutdated) this.#replace(await reads.snapshot(prefix));
         const pending: Change[] = [];
-        for await (const last of reads.watch({ prefix }, this.#revision + 1)) {
+        for await (const last of this.#watcher.changes(this.#revision + 1)) {
           pending.push(last);
           if (last.more) continue;
           for (const { key, item } of pending.splice(0)) {
@@ -90,6 +107,7 @@ export class View {
       } catch (error) {
         if (!(error instanceof CompactedError)) caller.outlast(error, signal);
       }
+      this.#watcher.setConnected(false);
       await pause(0, signal);
     }
   }

@@ -61,16 +61,23 @@ export interface WireResult {
 export const parse = <T>(text: string): T => JSON.parse(text.replace(/"lease":(\d+)/g, '"lease":"$1"'));
 export const stringify = (data: object) => JSON.stringify(data).replace(/"lease":"(\d+)"/g, '"lease":$1');
 
+export function tryToParse<T>(text: string): T | undefined {
+  try {
+    return text.startsWith("{") ? parse<T>(text) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 export const duration = (ms?: number) => (ms === undefined ? undefined : `${Math.ceil(ms)}ms`);
 
-const encoder = new TextEncoder();
 const ESCAPED_BYTE = /[\udc80-\udcff]/u;
 
 export function valueBytes(value: Value): Uint8Array {
   if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength).slice();
   const text = typeof value === "string" ? value : JSON.stringify(value?.json);
   if (text === undefined) throw new TypeError("a value must be a string, a Uint8Array or { json }");
-  return typeof Buffer === "function" ? Buffer.from(text) : encoder.encode(text);
+  return typeof Buffer === "function" ? Buffer.from(text) : new TextEncoder().encode(text);
 }
 
 export function checkKey(key: string): string {
@@ -88,9 +95,9 @@ export function checkOptions<T extends object>(options: T, ...known: string[]): 
 }
 
 export function keyBytes(key: string): Uint8Array {
-  if (!ESCAPED_BYTE.test(checkKey(key))) return encoder.encode(key);
+  if (!ESCAPED_BYTE.test(checkKey(key))) return valueBytes(key);
   return Uint8Array.from([...key].flatMap((c) =>
-    (ESCAPED_BYTE.test(c) ? c.charCodeAt(0) & 0xff : [...encoder.encode(c)])));
+    (ESCAPED_BYTE.test(c) ? c.charCodeAt(0) & 0xff : [...valueBytes(c)])));
 }
 
 export function keyOf({ key, key_base64 = "" }: WireItem): string {
@@ -108,7 +115,7 @@ export const selector = (keys: Keys): Query =>
   (typeof keys === "string" ? { key: keys } : { prefix: checkKey(keys.prefix) });
 
 export function toBase64(bytes: Uint8Array): string {
-  if (typeof Buffer === "function") return Buffer.from(bytes).toString("base64");
+  if (typeof Buffer === "function") return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
   return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
 }
 
@@ -128,3 +135,6 @@ const CLASSES = new Map([
 export function errorOf({ code, message }: WireError, status: number): KvstoreError {
   return new (status === 401 ? UnauthenticatedError : CLASSES.get(code) ?? KvstoreError)(message, code);
 }
+
+/** This is about the attempt that got the error. */
+export const mayHaveHappened = (error?: WireError) => error && error.committed !== "no" && error.code !== "request_too_old";

@@ -1,0 +1,87 @@
+import { serverUrl, type Settings } from "./options.js";
+import type { Exchange, Reply, Transport } from "./platform.js";
+import { sleep } from "./signals.js";
+import { parse } from "./wire.js";
+
+const LEARNED_SERVERS_MAX = 16;
+const PROBE_INTERVAL_MS = 30_000, PROBE_TIMEOUT_MS = 1000, UNREACHABLE = 1e9;
+
+/** What a client has learned about the servers. */
+export class Cluster {
+  id: string;
+  /** In the order of attempts. */
+  servers: string[];
+  revision = 1;
+  heardAt = -Infinity;
+  term = 0;
+  searchedTerm = 0;
+  /** That of the latest response. */
+  latencyMs = 0;
+  readonly #learned: string[] = [];
+  readonly #distances = new Map<string, number>();
+  #probeAt = 0;
+
+  constructor(private readonly settings: Settings, private readonly transport: Transport) {
+    this.servers = [...new Set(settings.servers)];
+    this.id = settings.cluster;
+  }
+
+  demote(server: string, failed: Exchange, since: number): void {
+    this.servers.sort((a, b) => Number(a === server) - Number(b === server));
+    this.#distances.delete(server);
+    failed.distrust?.(since);
+  }
+
+  promote(server: string): void {
+    this.servers.sort((a, b) => Number(b === server) - Number(a === server));
+  }
+
+  /** Returns false for the response of another cluster. */
+  observe(reply: Reply): boolean {
+    const id = reply.header("x-kvstore-cluster") ?? this.id, revision = Number(reply.header("x-kvstore-revision"));
+    if ((this.id ||= id) !== id) return false;
+    if (revision) this.heardAt = performance.now();
+    this.revision = Math.max(this.revision, revision || 0);
+    this.term = Math.max(this.term, Number(reply.header("x-kvstore-term")) || 0);
+    return true;
+  }
+
+  learn(address: string, useTls: boolean): void {
+    let server: string;
+    try {
+      server = serverUrl(address, useTls, Boolean(this.settings.secret));
+    } catch {
+      return;
+    }
+    if (this.servers.includes(server)) return;
+    const oldest = this.#learned.push(server) > LEARNED_SERVERS_MAX && this.#learned.shift();
+    this.servers = [...this.servers.filter((other) => other !== oldest), server];
+  }
+
+  async nearest(): Promise<string[]> {
+    if (performance.now() >= this.#probeAt) {
+      const isFirst = this.#probeAt === 0, probed = new AbortController();
+      this.#probeAt = performance.now() + PROBE_INTERVAL_MS;
+      Promise.allSettled(this.servers.map(async (server) => this.#distances.set(server, await this.#probe(server))))
+        .then(() => probed.abort());
+      if (isFirst) await sleep(this.settings.timeoutMs / 4, probed.signal).catch(() => {});
+    }
+    const distance = (server: string) => this.#distances.get(server) ?? UNREACHABLE;
+    return [...this.servers].sort((a, b) => distance(a) - distance(b));
+  }
+
+  async #probe(server: string): Promise<number> {
+    const started = performance.now(), { zone, root } = this.settings;
+    const exchange = this.transport.send({ method: "GET", server, target: `${root}/health`, headers: {} });
+    const timer = setTimeout(() => exchange.abort(), PROBE_TIMEOUT_MS);
+    try {
+      const reply = await exchange.reply, health = parse<{ role?: string; zone?: string }>(await reply.text(() => {}));
+      if (reply.status !== 200 || health.role === "host") return UNREACHABLE;
+      return performance.now() - started + (!zone || health.zone === zone ? 0 : PROBE_TIMEOUT_MS);
+    } catch {
+      return UNREACHABLE;
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+}

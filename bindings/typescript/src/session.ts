@@ -1,0 +1,60 @@
+import { type Call, LOGIN, post } from "./call.js";
+import type { Caller } from "./caller.js";
+import { UnauthenticatedError } from "./errors.js";
+import { Failover } from "./failover.js";
+import type { Secret } from "./options.js";
+import { pause, Slots } from "./signals.js";
+
+/** The credential of a client: a token, or a password and its current session. */
+export class Session {
+  readonly #turn = new Slots(1);
+  #token = "";
+  #renewAt = Infinity;
+
+  constructor(private readonly caller: Caller, private readonly user: string, readonly secret: Secret) {}
+
+  async token(call: Call): Promise<string> {
+    if (!this.user) return this.secret.text(1000);
+    if (this.#token && performance.now() > this.#renewAt) {
+      const { timeoutMs } = this.caller.settings;
+      this.#renewAt = performance.now() + timeoutMs;
+      this.#logIn({ timeoutMs, deadline: this.#renewAt }).catch(() => {}); // a call reports it when the old session has ended
+    }
+    if (this.#token) return this.#token;
+    const password = this.secret.text(0);
+    try {
+      return await this.#sharedLogin(call);
+    } catch (error) {
+      // The file may be about to change. Repeating a wrong password would lock the user out.
+      const waits = error instanceof UnauthenticatedError && call.lane && this.caller.hasSucceeded && this.secret.followsFile;
+      for (; waits && performance.now() < call.deadline!; await pause(2, call.signal)) {
+        this.caller.checkRunning(call);
+        if (this.secret.text(0) !== password) return this.#sharedLogin(call);
+      }
+      throw error;
+    }
+  }
+
+  /** Returns true if the call's next attempt will have another token. */
+  replace(rejected: string, call: Call): boolean {
+    if (!this.user) return this.secret.text(0) !== rejected;
+    if (this.#token === rejected && !call.hasLoggedInAgain) [this.#token, call.hasLoggedInAgain] = ["", true];
+    return this.#token !== rejected;
+  }
+
+  async #sharedLogin(call: Call): Promise<string> {
+    await this.#turn.enter(call, "the login did not complete");
+    try {
+      return this.#token || await this.#logIn(call);
+    } finally {
+      this.#turn.leave();
+    }
+  }
+
+  async #logIn({ signal, lane, lingers, timeoutMs, deadline }: Partial<Call>): Promise<string> {
+    const call = post(LOGIN, { user: this.user, password: this.secret.text(0) }, { signal, lane, lingers, timeoutMs, deadline });
+    const session = await new Failover(this.caller, call).run<{ token: string; ttl_ms: number }>();
+    this.#renewAt = call.sent! + session.ttl_ms * 0.75;
+    return (this.#token = session.token);
+  }
+}
