@@ -1,5 +1,6 @@
 // lock and elect, which hold a lock while another command runs, or until they are interrupted.
 #include <cstring>
+#include <thread>
 #include <utility>
 
 #include <kvstore/client/async.hpp>
@@ -14,6 +15,7 @@
 #include "exit_code.hpp"
 #include "json_out.hpp"
 #include "lib/lock_rules.hpp"
+#include "lib/setup_errors.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -48,25 +50,6 @@ void print_leader(const Options& options, const client::LockContender& leader, I
            << escape(leader.value, io.out_is_terminal) << '\n';
   }
   io.out.flush();
-}
-
-// Returns a value once the holder's key has been deleted or detached from the lease.
-client::Result<bool> await_removal(client::Client& client, const client::LockContender& held,
-                                   uint64_t lease) {
-  const auto is_own = [&](const client::Item& item) {
-    return item.lease == lease && item.create_revision == held.fencing_token;
-  };
-  const auto page = client.list_page(client::KeyRange::of_key(held.key));
-  if (!page) return page.error();
-  if (page->items.empty() || !is_own(page->items.front())) return true;
-  client::WatchOptions own;
-  own.key = held.key;
-  own.from_revision = page->info.revision + 1;
-  const auto end = client.watch(own, [&](const client::Change& change) {
-    return change.kind != client::ChangeKind::kDelete && is_own(change.item);
-  });
-  if (!end) return end.error();
-  return true;
 }
 
 // The callbacks of calls may outlive this object, so they touch only the loop.
@@ -140,7 +123,7 @@ class Lock {
 
   void watch_key(const client::LockContender& held) {
     client_.submit_then(
-        [held, lease = lease_](client::Client& c) { return await_removal(c, held, lease); },
+        [held](client::Client& c) { return await_removal(c, held); },
         [this, &loop = loop_, held](const client::Result<bool>& deleted) {
           loop.post([this, held, deleted] {
             if (deleted) return lose("its key was deleted or replaced, or its lease has ended");
@@ -154,7 +137,7 @@ class Lock {
     if (const auto held = std::exchange(unwatched_, std::nullopt)) watch_key(*held);
     renew_at_ = Time::max();
     client::CallLimits limits;
-    limits.deadline = valid_until_;
+    limits.deadline = kill_at_ ? valid_until_ : valid_until_ - margin();
     client_.submit_then([lease = lease_](client::Client& c) { return c.keep_alive(lease); },
                         [this, &loop = loop_, now](client::Result<client::Lease> lease) {
                           loop.post([this, now, lease] { on_renewed(now, lease); });
@@ -233,11 +216,7 @@ class Lock {
     if (lease_ == 0) return;
     client::CallLimits limits;
     limits.deadline = valid_until_;
-    const auto revoke = [lease = lease_](client::Client& c) {
-      // Unlike a revocation, a read moves on from a silent server.
-      (void)c.get_lease(lease);
-      return c.revoke_lease(lease);
-    };
+    const auto revoke = [lease = lease_](client::Client& c) { return c.revoke_lease(lease); };
     const auto revoked = client_.submit(revoke, limits).get();
     if (revoked || revoked.error().kind == client::ErrorKind::kNotFound) return;
     fail_locally(
@@ -269,6 +248,7 @@ int run_lock(const Options& options, client::Client&, Io& io) {
   EventLoop loop;
   client::AsyncOptions pool;
   pool.client = options.client_options();
+  pool.client.all_rules = true;
   pool.threads = 2;  // one waits for the lock and watches it, the other renews the lease
   auto client = client::AsyncClient::create(pool);
   if (!client) return fail(options, io, client.error());
@@ -278,14 +258,22 @@ int run_lock(const Options& options, client::Client&, Io& io) {
 // Prints the leader.  With --listen, also prints each later one.
 int show_leader(const Options& options, client::Client& client, Io& io) {
   std::optional<client::LockContender> shown;
-  while (true) {
-    const auto state = client.lock_holder(options.key);
+  for (bool is_first = true;; is_first = false) {
+    auto state = client.lock_holder(options.key);
+    // A later read outlasts what its watch would.
+    const Time until = Clock::now() + client::WatchOptions().reconnect_timeout;
+    while (!state && !is_first && Clock::now() < until &&
+           (is_temporary_failure(state.error()) || is_foreign(state.error()))) {
+      std::this_thread::sleep_for(kRetryPause);
+      state = client.lock_holder(options.key);
+    }
     if (!state) return fail(options, io, state.error());
     if (state->holder && state->holder != shown) print_leader(options, *state->holder, io);
     shown = state->holder;
     if (!options.listens || !io.out) break;
     client::WatchOptions queue;
     queue.prefix = options.key + "/";
+    queue.fails_over_early = true;
     queue.from_revision = state->info.revision + 1;
     const auto end = client.watch(queue, [](const client::Change&) { return false; });
     if (!end && end.error().code != "compacted") return fail(options, io, end.error());

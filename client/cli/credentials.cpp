@@ -45,6 +45,7 @@ bool is_local(const std::string& command) {
 
 // Returns the secret from the flag's file, from $NAME_FILE or from $NAME; "" if none is set.
 client::Result<std::string> find_secret(std::string file, const std::string& name, Io& io,
+                                        std::string* source,
                                         std::vector<std::string>* misread = nullptr) {
   if (file.empty()) {
     std::vector<std::string> warnings;
@@ -54,6 +55,7 @@ client::Result<std::string> find_secret(std::string file, const std::string& nam
       io.err << "kvstore-client: " << escape(warning) << '\n';
     file = *path;
   }
+  *source = file == "-" || file == "/dev/stdin" ? "" : file;
   if (!file.empty()) return read_secret(file, io, misread);
   const std::string secret = variable(name.c_str());
   if (misread != nullptr && secret.ends_with('\r')) *misread = {secret};
@@ -146,7 +148,7 @@ std::optional<client::Error> load_credentials(Options* options, Io& io) {
   const bool wants_password =
       !security.user.empty() || !security.password_file.empty() || options->command == "auth login";
   if (!wants_password) {
-    auto token = find_secret(security.token_file, "KVSTORE_TOKEN", io);
+    auto token = find_secret(security.token_file, "KVSTORE_TOKEN", io, &security.secret_file);
     if (!token) return token.error();
     security.token = sdk::trim(*token);
     if (!security.token.empty()) return std::nullopt;
@@ -156,8 +158,8 @@ std::optional<client::Error> load_credentials(Options* options, Io& io) {
     if (wants_password) return secret_error("no user is given: pass --user or set KVSTORE_USER");
     return std::nullopt;
   }
-  auto password =
-      find_secret(security.password_file, "KVSTORE_PASSWORD", io, &security.misread_passwords);
+  auto password = find_secret(security.password_file, "KVSTORE_PASSWORD", io, &security.secret_file,
+                              &security.misread_passwords);
   if (password && password->empty()) {
     password = prompt_secret("Password of " + escape(security.user) + ": ",
                              "pass --password-file or set KVSTORE_PASSWORD");
@@ -173,6 +175,7 @@ client::Result<client::Client> create_client(Options* options, Io& io) {
   if (!first || security.misread_passwords.empty()) return first;
   const auto token = first->token();
   if (token || token.error().code != "login_failed") return first;
+  security.secret_file.clear();
   for (const std::string& password : security.misread_passwords) {
     security.password = password;
     auto other = client::Client::create(options->client_options());

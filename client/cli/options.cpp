@@ -198,7 +198,9 @@ client::ClientOptions Options::client_options() const {
           .keyspace = keyspace,
           .read_from = read_from,
           .zone = zone,
-          .wait_for_server = wait_for_server};
+          .wait_for_server = wait_for_server,
+          .token_file = security.token.empty() ? "" : security.secret_file,
+          .password_file = security.password.empty() ? "" : security.secret_file};
 }
 
 client::KeyRange Options::range() const {

@@ -34,6 +34,7 @@ struct SecurityOptions {
   // Set by load_credentials().
   client::TlsOptions tls;
   std::string password, token;
+  std::string secret_file;                     // has the password or the token, and may change
   std::vector<std::string> misread_passwords;  // see read_secret()
 };
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "caller_progress.hpp"
 #include "nearest.hpp"
 
 namespace kvstore::client {
@@ -10,12 +11,13 @@ namespace {
 
 using std::chrono::milliseconds;
 
-constexpr int kLeaderHopsMax = 5;  // redirects followed per round
-constexpr milliseconds kBackoffFirst{50};
-constexpr milliseconds kBackoffLast{500};
 constexpr uint64_t kBytesPerSecond = uint64_t{4} << 20;
 constexpr uint64_t kLargeBytes = uint64_t{1} << 20;
-constexpr const char* kTooOld = "request_too_old";
+// Copies of a larger request would compete for a slow link.
+constexpr uint64_t kSmallBytes = uint64_t{64} << 10;
+constexpr size_t kParallelMax = 3;
+constexpr Clock::duration kPatienceMin = std::chrono::seconds(1);
+constexpr std::chrono::seconds kRevisionAgeMax{10};
 
 std::string join(const std::vector<std::pair<std::string, std::string>>& notes) {
   std::string out;
@@ -38,49 +40,105 @@ std::string with_server_timeout(const std::string& target, Clock::duration limit
   return target + separator + "timeout=" + std::to_string(std::max<int64_t>(wait, 1)) + "ms";
 }
 
-// Returns true if the error came from the state machine, not from an earlier stage.
-bool is_state_machine_error(const Error& error) {
-  return error.kind == ErrorKind::kConditionFailed || error.code == "idempotency_mismatch";
+// Returns true if the error of one attempt applies to all.  The state machine stores that of a
+// write with a request id.
+bool is_certain(const Call& call, const Error& error) {
+  if (call.may_repeat) return error.code == "lease_not_found";
+  return call.has_request_id() &&
+         (error.kind == ErrorKind::kConditionFailed || error.code == "idempotency_mismatch");
 }
 
-// Retry-After is not used: it counts in seconds, which is too long to find a new leader.
-milliseconds pause_max_after(const Call& call, const Error& error) {
-  const bool is_overloaded = error.code == "busy" || error.code == "too_many_logins";
-  const bool is_redirect = error.http_status == 421;
-  return is_redirect || (call.is_urgent && !is_overloaded) ? kBackoffFirst : kBackoffLast;
+// Every user may read an empty range.
+Call revision_call() {
+  Call call;
+  call.request.method = "GET";
+  call.request.target = "/api/v1/kv?start=0&end=0&consistency=linearizable";
+  call.is_cheap = true;
+  return call;
+}
+
+uint64_t body_bytes(const Call& call) {
+  return call.request.body ? call.request.body->bytes : 0;
 }
 
 }  // namespace
-
-// The retry state of one call.
-struct Caller::Progress {
-  Deadline deadline;
-  milliseconds backoff = kBackoffFirst;
-  milliseconds pause_max{0};   // after this round
-  size_t servers_left = 0;     // in this round
-  bool any_connected = false;  // in this round, to a server of the right cluster
-  bool any_other_cluster = false;
-  int hops = 0;
-  std::vector<size_t> redirects;    // of the last attempt, as indexes of connections
-  std::vector<size_t> nearest;      // the order for ReadFrom::kNearest; otherwise empty
-  uint64_t revision = 0;            // the latest revision known before the first attempt
-  std::optional<Error> last_error;  // from the last server that responded
-  std::vector<std::pair<std::string, std::string>>
-      notes;                           // the failure of each server in this round
-  std::optional<Error> unknown;        // set if a write was sent and its outcome is unknown
-  std::optional<Response> incomplete;  // the last partially successful response
-  std::optional<Result<Response>> result;
-};
 
 Caller::Caller(std::vector<Endpoint> servers, SharedState shared, const ClientOptions& options)
     : shared_(std::move(shared)),
       connections_(transport_of(options), std::move(servers), shared_),
       timeout_(options.timeout),
       repeat_unknown_writes_(options.repeat_unknown_writes),
-      waits_for_server_(options.wait_for_server) {}
+      waits_for_server_(options.wait_for_server),
+      has_all_rules_(options.all_rules),
+      is_http_(options.transport == nullptr) {}
+
+void Caller::inherit(const Caller& other) {
+  if (other.current_ < connections_.size()) current_ = other.current_;
+  newest_revision_ = other.newest_revision_;
+  last_sent_ = other.last_sent_;
+  latency_ = other.latency_;
+  searched_term_ = other.searched_term_;
+  term_ = other.term_;
+}
+
+std::shared_ptr<Connection> Caller::take_connection() {
+  if (Clock::now() > last_sent_ + latency_ + kPatienceMin) return nullptr;
+  std::shared_ptr<Connection> taken = connections_.share(current_);
+  connections_.renew(current_);
+  return taken;
+}
+
+bool Caller::is_revision_old() const {
+  return Clock::now() > last_sent_ + kRevisionAgeMax;
+}
+
+Result<uint64_t> Caller::read_revision() {
+  const auto response = run(revision_call());
+  if (!response) return response.error();
+  return response->info.revision;
+}
 
 Result<Response> Caller::run(const Call& call) {
+  const Deadline now = Clock::now();
+  const Deadline deadline =
+      std::min(now + timeout_ + milliseconds(body_bytes(call) * 1000 / kBytesPerSecond),
+               limits_.deadline.value_or(Deadline::max()));
+  // With an old revision, the cluster could not tell whether a retry is safe.
+  if (has_all_rules_ && call.has_request_id() && call.request_id.revision == 0 &&
+      is_revision_old() && now + 6 * latency_ < deadline) {
+    if (auto read = run_until(revision_call(), deadline); !read) return read;
+  }
+  return run_until(call, deadline);
+}
+
+void Caller::plan(const Call& call, Progress& progress) {
+  const bool has_succeeded = shared_.cluster->has_succeeded();
+  const bool is_cheap = (call.is_cheap || call.has_request_id()) &&
+                        body_bytes(call) <= (has_all_rules_ ? kLargeBytes : kSmallBytes);
+  const auto servers = static_cast<int64_t>(connections_.size());
+  const Clock::duration time = std::max(progress.deadline, Clock::now()) - Clock::now();
+  progress.is_persistent = (is_persistent_ || call.is_urgent) && has_succeeded;
+  progress.spares_time = is_cheap && (has_all_rules_ || has_succeeded);
+  progress.overlaps = is_cheap && is_http_;
+  progress.share = progress.patience = time / 3;
+  if (call.has_request_id() && is_revision_old()) {
+    // The cluster may ask for a newer revision, and a pending attempt would forbid that.
+    progress.overlaps = progress.overlaps && servers > 1;
+    progress.patience = time / servers;
+  } else if (body_bytes(call) <= kSmallBytes) {
+    progress.patience = std::min(progress.share, std::max(kPatienceMin, 3 * latency_));
+  }
+  progress.seeks_leader = has_all_rules_ && progress.overlaps && call.has_request_id() &&
+                          searched_term_ != term_ && servers > 1 &&
+                          latency_ * servers < progress.share;
+  if (progress.seeks_leader) searched_term_ = term_;
+}
+
+Result<Response> Caller::run_until(const Call& call, Deadline deadline) {
   Progress progress;
+  progress.deadline = deadline;
+  plan(call, progress);
+  attempt_count_ = 0;
   progress.revision = newest_revision_;
   if (call.request_id.revision != 0) {
     progress.revision = call.request_id.revision;
@@ -104,17 +162,21 @@ Result<Response> Caller::run(const Call& call) {
 
 Result<Response> Caller::run_attempts(const Call& call, Progress& progress) {
   Result<Response> result = run_rounds(call, progress);
+  if (call.is_write && !progress.pending.empty() && !progress.unknown) {
+    progress.unknown = Error{ErrorKind::kUnknownOutcome, is_cancelled() ? "cancelled" : "timeout",
+                             "outcome unknown: a request was sent and got no response"};
+  }
+  was_repeated_ = progress.unknown.has_value();
   const bool repeated = progress.unknown || progress.incomplete;
   if (!result && progress.incomplete && !call.settles_after_round &&
-      !is_state_machine_error(result.error())) {
+      !is_certain(call, result.error())) {
     result = std::move(*progress.incomplete);
   }
   if (result) result->is_retry = repeated;
   if (result || !progress.unknown || result.error().kind == ErrorKind::kUnknownOutcome) {
     return result;
   }
-  // With a request id, the state machine's result for one attempt applies to all attempts.
-  if (call.has_request_id() && is_state_machine_error(result.error())) return result;
+  if (is_certain(call, result.error())) return result;
   // The retry failed, but the first attempt may still have taken effect.
   Error error = *progress.unknown;
   error.message += "; retry failed: " + result.error().message;
@@ -122,21 +184,18 @@ Result<Response> Caller::run_attempts(const Call& call, Progress& progress) {
 }
 
 Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
-  const uint64_t bytes = call.request.body ? call.request.body->bytes : 0;
   const Deadline now = Clock::now();
-  progress.deadline = now + timeout_ + milliseconds(bytes * 1000 / kBytesPerSecond);
-  if (limits_.deadline) progress.deadline = std::min(progress.deadline, *limits_.deadline);
   if (progress.deadline <= now) {
     return Error{ErrorKind::kUnreachable, "timeout", "the deadline has passed: nothing was sent"};
   }
   if (call.reads_keys && shared_.nearest)
     progress.nearest = shared_.nearest->order(progress.deadline - now, limits_);
-  for (bool first = true;; first = false) {
-    // The backoff sleep may have overrun the deadline.
-    if (!first && Clock::now() >= progress.deadline) return timeout_error(call, progress);
+  for (;; progress.is_first_round = progress.seeks_leader = false) {
     if (!progress.nearest.empty()) current_ = progress.nearest.front();
     progress.servers_left = connections_.size();
     progress.any_connected = false;
+    const int64_t slow_connects = progress.slow_connects;
+    progress.refusal.reset();
     progress.any_other_cluster = false;
     progress.pause_max = call.is_urgent ? kBackoffFirst : kBackoffLast;
     progress.notes.clear();
@@ -146,25 +205,41 @@ Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
       if (step == Step::kNextServer) choose_next_server(progress);
     }
     if (progress.incomplete && call.settles_after_round) return *progress.incomplete;
-    if (!progress.any_connected && is_cancelled()) {
-      return Error{ErrorKind::kCancelled, "cancelled", "cancelled by the caller"};
-    }
-    if (!progress.any_connected && progress.any_other_cluster) {
-      return Error{
-          ErrorKind::kUnreachable, "wrong_cluster",
-          "no server of cluster " + shared_.cluster->id() + " reachable: " + join(progress.notes)};
-    }
-    if (!progress.any_connected && !waits_for_server_) {
-      return Error{ErrorKind::kUnreachable, "unreachable",
-                   "no server reachable: " + join(progress.notes)};
-    }
-    if (!wait_for_next_round(progress)) return timeout_error(call, progress);
+    // A single address gets a second try, which may reach another node.
+    const bool has_succeeded = shared_.cluster->has_succeeded();
+    const bool is_refused = progress.refusal || progress.any_other_cluster;
+    const bool tries_again =
+        (progress.spares_time && progress.slow_connects > slow_connects) ||
+        (is_refused ? progress.is_persistent || (has_succeeded && attempt_count_ == 1)
+                    : has_all_rules_ && has_succeeded);
+    const auto error = end_of_round(progress);
+    if (error && !tries_again) return *error;
+    const bool has_time = wait_for_next_round(call, progress);
+    if (progress.result) return std::move(*progress.result);
+    if (has_time) continue;
+    return error && !(progress.is_persistent && progress.refusal) ? *error
+                                                                  : timeout_error(call, progress);
   }
+}
+
+// Returns an error if this round has not reached the cluster.
+std::optional<Error> Caller::end_of_round(const Progress& progress) const {
+  if (progress.any_connected || !progress.pending.empty()) return std::nullopt;
+  if (is_cancelled()) return Error{ErrorKind::kCancelled, "cancelled", "cancelled by the caller"};
+  if (progress.refusal) return progress.refusal;
+  if (progress.any_other_cluster) {
+    return Error{
+        ErrorKind::kUnreachable, "wrong_cluster",
+        "no server of cluster " + shared_.cluster->id() + " reachable: " + join(progress.notes)};
+  }
+  if (waits_for_server_) return std::nullopt;
+  return Error{ErrorKind::kUnreachable, "unreachable",
+               "no server reachable: " + join(progress.notes)};
 }
 
 // A round tries each server once, so that redirects to a dead one cannot hide the others.
 void Caller::choose_next_server(Progress& progress) {
-  if (!progress.nearest.empty() && !is_cancelled()) shared_.nearest->demote(current_);
+  if (!progress.nearest.empty()) shared_.nearest->demote(current_);
   std::vector<size_t> untried;
   const auto add = [&](size_t index) {
     const std::string url = connections_[index].endpoint().url();
@@ -183,170 +258,130 @@ void Caller::choose_next_server(Progress& progress) {
   current_ = untried.empty() ? (current_ + 1) % connections_.size() : untried.front();
 }
 
+// One unresponsive server must not use all the time.
+Clock::duration Caller::time_to_connect(const Call& call, const Progress& progress) const {
+  const Clock::duration left = progress.deadline - Clock::now();
+  Clock::duration time = left / static_cast<int64_t>(progress.servers_left);
+  if (progress.spares_time) time = std::min(time, left / 2);
+  // Meanwhile no pending response is read, and no lease is renewed.
+  if (!progress.pending.empty() || (call.is_urgent && progress.is_persistent))
+    time = std::min(time, progress.patience * (1 + progress.slow_connects));
+  return time;
+}
+
 Caller::Step Caller::attempt(const Call& call, Progress& progress) {
   const auto now = Clock::now();
   if (is_cancelled()) {
     progress.result = Error{ErrorKind::kCancelled, "cancelled", "cancelled by the caller"};
     return Step::kFinished;
   }
+  if (progress.pending.uses(connections_[current_])) {
+    connections_[current_].avoid_address();
+    connections_.renew(current_);
+  }
   Connection& connection = connections_[current_];
   if (now >= progress.deadline) {
-    progress.notes.emplace_back(connection.endpoint().url(), "not tried, no time left");
+    progress.note(connection.endpoint().url(), "not tried, no time left");
     return Step::kNextServer;
   }
-  // Split the remaining time, so that one unresponsive server cannot use all of it.
-  const auto share_from = [&](Deadline start) {
-    return start + (progress.deadline - start) / static_cast<int64_t>(progress.servers_left);
-  };
+  const Deadline connected_by = now + time_to_connect(call, progress);
   HttpRequest request = call.request;
   request.cancel = limits_.cancel ? &limits_.cancel->state() : nullptr;
-  if (auto error = connection.connect(share_from(now), request.cancel)) {
-    progress.notes.emplace_back(connection.endpoint().url(), std::move(*error));
-    return Step::kNextServer;
+  if (auto error = connection.connect(connected_by, request.cancel)) {
+    // Poco rounds its timeouts down.
+    if (Clock::now() + milliseconds(5) >= connected_by) ++progress.slow_connects;
+    progress.note(connection.endpoint().url(), std::move(*error));
+    return await_pending(call, Clock::now(), progress);
   }
   // Check the time again after connecting.  A request sent too late has an unknown outcome.
-  const auto connected = Clock::now();
-  if (connected >= progress.deadline) {
+  if (Clock::now() >= progress.deadline) {
     progress.any_connected = true;
-    progress.notes.emplace_back(connection.endpoint().url(), "connected, but no time left");
+    progress.note(connection.endpoint().url(), "connected, but no time left");
     return Step::kNextServer;
   }
-  // Two kinds of write get all the remaining time: one without an id, whose outcome would otherwise
-  // be unknown, and a large one, which is expensive to resend.
-  const bool large = call.request.body != nullptr && call.request.body->bytes > kLargeBytes;
-  const bool gets_all_time =
-      (call.is_write && (large || !retries_unknown(call))) || progress.servers_left == 1;
-  const Deadline deadline = gets_all_time ? progress.deadline : share_from(connected);
-  request.target = with_server_timeout(request.target, deadline - connected);
+  return send(call, std::move(request), progress);
+}
+
+Caller::Step Caller::send(const Call& call, HttpRequest request, Progress& progress) {
+  const Deadline now = Clock::now();
+  Clock::duration limit = progress.deadline - now;
+  if (progress.overlaps) {
+    request.defers_response = true;
+    if (connections_.size() > 1 || (progress.spares_time && !request.progress_extends))
+      request.silence = limit / 2;
+    // The last one makes room for further servers.
+    if (progress.pending.size() + 1 == kParallelMax)
+      limit = std::min({limit, progress.share, 2 * progress.patience});
+  } else if (!call.is_write || (body_bytes(call) <= kLargeBytes && retries_unknown(call))) {
+    // Two kinds of write get all the remaining time: one without an id, whose outcome would
+    // otherwise be unknown, and a large one, which is expensive to resend.
+    limit /= static_cast<int64_t>(progress.servers_left);
+    if (progress.is_persistent && progress.spares_time)
+      limit = std::min(limit, (progress.deadline - now) / 2);
+  }
+  // An old revision can be renewed only after this attempt has reported that it had no effect.
+  const bool needs_report = is_http_ && call.has_request_id() && body_bytes(call) <= kSmallBytes &&
+                            attempt_count_ == 0 && is_revision_old();
+  request.target =
+      with_server_timeout(request.target, needs_report ? std::min(limit, progress.share) : limit);
+  if (progress.seeks_leader) request.target += "&forward=false";
   if (call.has_request_id()) {
     request.headers.emplace_back("Idempotency-Revision", std::to_string(progress.revision));
   }
-  Exchange exchange = connection.exchange(request, deadline);
-  return handle_exchange(call, exchange, progress);
+  ++attempt_count_;
+  Exchange exchange = connections_[current_].exchange(request, now + limit);
+  if (exchange.end != ExchangeEnd::kPending)
+    return conclude(call, std::move(exchange), now, progress);
+  progress.note(connections_[current_].endpoint().url(), "timed out");
+  progress.pending.add(
+      {connections_.share(current_), current_, std::move(request), now, now + limit});
+  return await_pending(call, Clock::now() + progress.patience, progress);
 }
 
-Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progress& progress) {
-  const Endpoint& endpoint = connections_[current_].endpoint();
-  if (exchange.end == ExchangeEnd::kOtherCluster) {
-    progress.any_other_cluster = true;
-  } else if (exchange.end != ExchangeEnd::kUnusable) {
-    progress.any_connected = true;
-  }
-  const auto finish = [&](Result<Response> result) {
-    progress.result = std::move(result);
-    return Step::kFinished;
-  };
-  switch (exchange.end) {
-    case ExchangeEnd::kResponded: {
-      const int status = exchange.response.status;
-      newest_revision_ =
-          std::max(newest_revision_, read_info(exchange.response, endpoint).revision);
-      if (status / 100 != 2 &&
-          (status != call.accepted_status || exchange.response.is_from_login)) {
-        return handle_error_response(call, exchange.response, progress);
-      }
-      ResponseInfo info = read_info(exchange.response, endpoint);
-      Response response{std::move(exchange.response), std::move(info)};
-      if (!call.is_incomplete || !call.is_incomplete(response.http)) {
-        return finish(std::move(response));
-      }
-      progress.notes.emplace_back(endpoint.url(), "some operations did not complete");
-      progress.incomplete = std::move(response);
-      return Step::kNextServer;
+// Returns at `until`, or when the attempt at the current server has failed.
+Caller::Step Caller::await_pending(const Call& call, Deadline until, Progress& progress) {
+  Step step = Step::kNextServer;
+  while (!progress.pending.empty()) {
+    const bool must_wait = progress.is_draining || progress.pending.size() == kParallelMax;
+    auto attempt = progress.pending.take(must_wait ? Deadline::max() : until);
+    if (!attempt) return Step::kNextServer;
+    if (attempt->connection == connections_.share(current_) && progress.servers_left > 0)
+      until = Clock::now();
+    const size_t previous = std::exchange(current_, attempt->index);
+    connections_.restore(current_, attempt->connection);
+    step = conclude(call, attempt->connection->finish(attempt->request, progress.deadline),
+                    attempt->sent, progress);
+    if (step == Step::kFinished) {
+      if (*progress.result || !call.is_write || is_certain(call, progress.result->error()))
+        return step;
+      progress.is_draining = true;  // the outcome is unknown until the others have failed too
+    } else {
+      current_ = previous;
     }
-    case ExchangeEnd::kSinkStopped:
-      return finish(Error{ErrorKind::kCancelled, "cancelled", "stopped by the caller"});
-    case ExchangeEnd::kSourceFailed:
-      return finish(Error{ErrorKind::kCancelled, "cancelled", exchange.message});
-    case ExchangeEnd::kTooLarge:
-      return finish(
-          Error{call.is_write ? ErrorKind::kUnknownOutcome : ErrorKind::kMalformedResponse,
-                "malformed_response", endpoint.url() + ": " + exchange.message});
-    case ExchangeEnd::kOtherClusterResponded:
-      // Two calls began at the same time, before a cluster was chosen.
-      if (!call.is_write) break;
-      return finish(Error{ErrorKind::kUnknownOutcome, "wrong_cluster",
-                          "outcome unknown: " + endpoint.url() + " " + exchange.message +
-                              ", and may have executed the write there"});
-    case ExchangeEnd::kTimedOut:
-    case ExchangeEnd::kConnectionLost:
-      return handle_lost_response(call, exchange, progress);
-    case ExchangeEnd::kNotConnected:
-    case ExchangeEnd::kUnusable:
-    case ExchangeEnd::kOtherCluster:
-      break;
+    if (progress.is_draining) progress.pending.end_by(Clock::now() + progress.share);
   }
-  progress.notes.emplace_back(endpoint.url(), exchange.message);
-  return Step::kNextServer;
+  progress.is_draining = false;
+  return progress.result ? Step::kFinished : step;
 }
 
-// Handles a request that was sent but received no response.
-Caller::Step Caller::handle_lost_response(const Call& call, const Exchange& exchange,
-                                          Progress& progress) {
-  const std::string url = connections_[current_].endpoint().url();
-  progress.notes.emplace_back(url, exchange.message);
-  // The next attempt checks for cancellation before it sends anything.
-  if (!call.is_write) return Step::kNextServer;
-  const std::string why = is_cancelled() ? "cancelled" : exchange.message;
-  progress.unknown = Error{ErrorKind::kUnknownOutcome,
-                           is_cancelled()                           ? "cancelled"
-                           : exchange.end == ExchangeEnd::kTimedOut ? "timeout"
-                                                                    : "connection_lost",
-                           "outcome unknown: " + url + ": " + why + " after the request was sent"};
-  if (retries_unknown(call)) return Step::kNextServer;
-  progress.result = *progress.unknown;
-  return Step::kFinished;
-}
-
-Caller::Step Caller::handle_error_response(const Call& call, const HttpResponse& response,
-                                           Progress& progress) {
-  const std::string url = connections_[current_].endpoint().url();
-  ErrorResponse failure = read_error_response(response, call.is_write);
-  if (failure.error.code == kTooOld) return handle_too_old(std::move(failure.error), progress);
-  const bool unknown = failure.error.kind == ErrorKind::kUnknownOutcome;
-  if (unknown) progress.unknown = failure.error;
-  const bool repeat = failure.retryable || (unknown && retries_unknown(call));
-  if (!repeat) {
-    progress.result = std::move(failure.error);
-    return Step::kFinished;
-  }
-  progress.notes.emplace_back(url, failure.error.message);
-  progress.last_error = std::move(failure.error);
-  progress.pause_max = pause_max_after(call, *progress.last_error);
-  if (failure.redirects.empty() || progress.hops >= kLeaderHopsMax) return Step::kNextServer;
-  const bool from_tls = connections_[current_].endpoint().tls;
-  for (const Endpoint& server : failure.redirects)
-    progress.redirects.push_back(connections_.find_or_add(server, from_tls));
-  ++progress.hops;
-  return Step::kNextServer;
-}
-
-// Handles "request_too_old": the cluster cannot tell whether an earlier attempt was executed.  If
-// there was no earlier attempt, it is safe to retry with a newer revision.
-Caller::Step Caller::handle_too_old(Error error, Progress& progress) const {
-  const bool is_first = !progress.unknown && !progress.incomplete;
-  if (!is_first) {
-    progress.result = std::move(error);
-    return Step::kFinished;
-  }
-  // A lagging server may not have reported a newer revision yet.
-  const bool is_renewed = newest_revision_ > progress.revision;
-  progress.revision = newest_revision_;
-  progress.notes.emplace_back(connections_[current_].endpoint().url(), error.message);
-  progress.last_error = std::move(error);
-  return is_renewed ? Step::kSameServer : Step::kNextServer;
-}
-
-bool Caller::wait_for_next_round(Progress& progress) const {
+// Returns false if there is no time for another round.  A pending attempt may set the result.
+bool Caller::wait_for_next_round(const Call& call, Progress& progress) {
   const auto left = std::chrono::duration_cast<milliseconds>(progress.deadline - Clock::now());
-  const auto spare = left - std::min(kAttemptMin, timeout_ / 3);
-  if (spare <= kBackoffFirst) return false;
+  const auto spare = call.is_urgent ? left : left - std::min(kAttemptMin, timeout_ / 3);
   // Near the deadline, the pauses shrink so that the remaining time is used.
-  const auto wait = std::min({progress.backoff, progress.pause_max, spare / 2});
-  sleep_unless_cancelled(limits_, std::max(wait, kBackoffFirst));
+  const auto wait =
+      std::max(std::min({progress.backoff, progress.pause_max, spare / 2}), kBackoffFirst);
+  const bool has_time = spare > kBackoffFirst;
+  if (!progress.pending.empty()) {
+    await_pending(call, has_time ? Clock::now() + wait : progress.deadline, progress);
+  } else if (has_time) {
+    sleep_unless_cancelled(limits_, wait);
+  }
+  if (is_cancelled() && !progress.result)
+    progress.result = Error{ErrorKind::kCancelled, "cancelled", "cancelled by the caller"};
   progress.backoff = std::min(progress.backoff * 2, kBackoffLast);
   progress.hops = 0;
-  return true;
+  return has_time && Clock::now() < progress.deadline;
 }
 
 Error Caller::timeout_error(const Call& call, const Progress& progress) const {

@@ -21,6 +21,8 @@ struct Call {
   bool is_write = false;
   bool reads_keys = false;  // ClientOptions::read_from applies
   bool is_urgent = false;   // backs off only if a server is overloaded
+  bool is_cheap = false;    // a late attempt may continue beside the next one
+  bool may_repeat = false;  // a write that does no harm if it takes effect twice
   RequestId request_id;     // if set, the write takes effect only once across retries
   // For a write with an id: returns true if a successful response is partial and should be retried.
   // If the retries fail, the partial response is returned.
@@ -48,22 +50,46 @@ class Caller {
 
   // Blocks until there is a response, a permanent error or a timeout.
   Result<Response> run(const Call& call);
+  // Returns the cluster's revision, from a linearizable read.
+  Result<uint64_t> read_revision();
+
+  // Makes all calls wait out the refusals of a proxy, as urgent ones do.
+  void set_persistent(bool is_persistent) { is_persistent_ = is_persistent; }
+  bool is_persistent() const { return is_persistent_; }
+  // Starts with the server and the knowledge of `other`, which has the same servers.
+  void inherit(const Caller& other);
+  size_t current_server() const { return current_; }
+  // Hands over the connection to that server if it has just responded.  Otherwise returns null.
+  std::shared_ptr<Connection> take_connection();
+  // Of the latest call.
+  bool was_repeated() const { return was_repeated_; }  // another attempt may have taken effect
+  Deadline last_sent() const { return last_sent_; }    // when the final attempt began
 
  private:
   struct Progress;
   enum class Step { kNextServer, kSameServer, kFinished };
 
+  void plan(const Call& call, Progress& progress);
+  Clock::duration time_to_connect(const Call& call, const Progress& progress) const;
+  Result<Response> run_until(const Call& call, Deadline deadline);
   Result<Response> run_attempts(const Call& call, Progress& progress);
   Result<Response> run_rounds(const Call& call, Progress& progress);
+  std::optional<Error> end_of_round(const Progress& progress) const;
   void choose_next_server(Progress& progress);
   Step attempt(const Call& call, Progress& progress);
+  Step send(const Call& call, HttpRequest request, Progress& progress);
+  Step await_pending(const Call& call, Deadline until, Progress& progress);
+  Step conclude(const Call& call, Exchange exchange, Deadline sent, Progress& progress);
+  Step handle_response(const Call& call, Exchange& exchange, Progress& progress);
+  Step handle_foreign_success(const Call& call, const Exchange& exchange, Progress& progress);
   Step handle_exchange(const Call& call, Exchange& exchange, Progress& progress);
   Step handle_lost_response(const Call& call, const Exchange& exchange, Progress& progress);
   Step handle_error_response(const Call& call, const HttpResponse& response, Progress& progress);
   Step handle_too_old(Error error, Progress& progress) const;
-  bool wait_for_next_round(Progress& progress) const;
+  bool wait_for_next_round(const Call& call, Progress& progress);
+  bool is_revision_old() const;
   bool retries_unknown(const Call& call) const {
-    return call.has_request_id() || repeat_unknown_writes_;
+    return call.has_request_id() || call.may_repeat || repeat_unknown_writes_;
   }
   bool is_cancelled() const { return limits_.cancel && limits_.cancel->is_cancelled(); }
   Error timeout_error(const Call& call, const Progress& progress) const;
@@ -73,9 +99,14 @@ class Caller {
   std::chrono::milliseconds timeout_;
   bool repeat_unknown_writes_;
   bool waits_for_server_;
+  bool has_all_rules_, is_http_;
+  bool is_persistent_ = false, was_repeated_ = false;
   CallLimits limits_;
   uint64_t newest_revision_ = 1;  // highest seen in any response; an empty store counts as 1
   size_t current_ = 0;            // index of the server to try next
+  uint64_t term_ = 0, searched_term_ = 0, attempt_count_ = 0;
+  Deadline last_sent_ = Deadline::min();
+  Clock::duration latency_{0};  // of the latest response to a cheap call
 };
 
 }  // namespace kvstore::client

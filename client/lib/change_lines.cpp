@@ -39,6 +39,7 @@ bool ChangeLines::feed(std::string_view bytes) {
 bool ChangeLines::handle_line(const std::string& line) {
   const auto document = parse_object(line);
   const std::string type = document ? get_string(*document, "type") : std::string();
+  is_after_progress_ = type == "progress";
   if (type == "put" || type == "delete") return handle_change(*document);
   if (type == "progress") return handle_progress(get_number(*document, "revision"));
   if (type == "error") return handle_end(*document);

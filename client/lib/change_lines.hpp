@@ -32,6 +32,8 @@ class ChangeLines {
 
   // The first revision that has not been fully delivered, or 0 if not yet known.
   uint64_t next() const { return next_; }
+  // True if the input so far ends with a report of progress.
+  bool is_idle() const { return rest_.empty() && is_after_progress_; }
   const std::optional<Error>& error() const { return error_; }
   // The server's reason for ending the last connection, if it gave one.
   const std::string& end_reason() const { return end_reason_; }
@@ -50,6 +52,7 @@ class ChangeLines {
   uint64_t skip_ = 0;     // of those, how many this connection will repeat
   std::string rest_;      // the incomplete last line
   std::string end_reason_;
+  bool is_after_progress_ = false;
   std::optional<Error> error_;
 };
 

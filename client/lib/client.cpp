@@ -43,10 +43,6 @@ std::string lifetime_query(const Lifetime& lifetime) {
   return query;
 }
 
-std::string lease_target(uint64_t id) {
-  return kApi + "/leases/" + std::to_string(id);
-}
-
 std::string list_query(const ListOptions& options, uint64_t limit) {
   std::string query = read_query(options.read);
   if (!options.prefix.empty()) query += "&prefix=" + percent_encode(options.prefix);
@@ -87,11 +83,12 @@ bool is_cluster_id(std::string_view text) {
                     });
 }
 
-Result<Lease> lease_result(const Response& response) {
-  auto lease = parse_lease(response.http.body);
-  if (!lease) return malformed(response, "lease");
-  lease->info = response.info;
-  return std::move(*lease);
+// Any node that has reached a revision can serve it.
+ReadOptions pinned_at(uint64_t revision) {
+  ReadOptions read;
+  read.consistency = Consistency::kStale;
+  read.revision = read.min_revision = revision;
+  return read;
 }
 
 }  // namespace
@@ -231,7 +228,20 @@ Result<ListResult> Client::count(const KeyRange& range, const ReadOptions& read)
   return ListResult{get_number(*document, "count"), false, response->info};
 }
 
-Result<ListResult> Client::list(const ListOptions& options, const ItemSink& sink) {
+Result<bool> Client::fetch_value(Item* item, uint64_t revision) {
+  if (!impl_->has_all_rules() || !item->value_omitted) return false;
+  const auto got =
+      get(item->key, pinned_at(revision), [&](uint64_t offset, std::string_view bytes) {
+        item->value.replace(offset, std::string::npos, bytes);
+        return true;
+      });
+  if (!got) return got.error();
+  item->value_omitted = false;
+  return true;
+}
+
+Result<ListResult> Client::list(const ListOptions& given, const ItemSink& sink) {
+  ListOptions options = given;
   ListResult result;
   std::string cursor;
   while (true) {
@@ -239,7 +249,10 @@ Result<ListResult> Client::list(const ListOptions& options, const ItemSink& sink
     auto page = read_page(list_query(options, std::min(left, kPageItems)), cursor);
     if (!page) return page.error();
     result.info = page->info;
-    for (const Item& item : page->items) {
+    if (impl_->has_all_rules()) options.read = pinned_at(page->info.revision);
+    for (Item& item : page->items) {
+      const auto fetched = options.keys_only ? false : fetch_value(&item, page->info.revision);
+      if (!fetched) return fetched.error();
       if (!sink(item)) return Error{ErrorKind::kCancelled, "cancelled", "stopped by the caller"};
       ++result.count;
     }
@@ -256,6 +269,7 @@ Result<HistoryResult> Client::history(const KeyRange& range, const HistoryOption
     return invalid_argument("the key is empty");
   const uint64_t limit = options.limit == 0 ? UINT64_MAX : options.limit;
   HistoryResult result;
+  uint64_t replaced = 0;
   std::string cursor;
   do {
     std::string query = history_query(range, options);
@@ -268,7 +282,15 @@ Result<HistoryResult> Client::history(const KeyRange& range, const HistoryOption
     if (!cursor.empty() && page->cursor == cursor) return malformed(*response, kStuckCursor);
     if (cursor.empty()) result.info = response->info;
     result.oldest_revision = page->oldest_revision;
-    for (const Change& change : page->changes) {
+    for (Change& change : page->changes) {
+      // The version that a compaction kept is readable only at a later revision.
+      uint64_t revision = change.revision;
+      if (revision < page->oldest_revision)
+        revision = replaced != 0 ? replaced - 1 : result.info.revision;
+      replaced = change.revision;
+      const bool has_value = change.kind == ChangeKind::kPut && !options.keys_only;
+      const auto fetched = has_value ? fetch_value(&change.item, revision) : false;
+      if (!fetched) return fetched.error();
       ++result.count;
       result.more = !sink(change);
       if (result.more) return result;
@@ -294,56 +316,25 @@ Result<WatchEnd> Client::watch(const WatchOptions& given, const ChangeSink& sink
     return invalid_argument(
         "the watch options reconnect_timeout and idle_timeout must be at least 1 ms");
   }
-  return impl_->watch(options, sink);
-}
-
-Result<Lease> Client::grant_lease(std::chrono::milliseconds ttl, uint64_t id) {
-  Json document = {{"ttl", std::to_string(ttl.count()) + "ms"}};
-  if (id != 0) document["id"] = id;
-  auto response = impl_->run_json(write_call("POST", kApi + "/leases"), document);
-  if (!response) return response.error();
-  return lease_result(*response);
-}
-
-Result<Lease> Client::keep_alive(uint64_t id) {
-  // A keep-alive is safe to retry, so treat it as a read.
-  Call call = read_call(lease_target(id) + "/keepalive");
-  call.request.method = "POST";
-  call.is_urgent = true;  // the lease could expire during a long pause
-  auto response = impl_->run(call);
-  if (!response) return response.error();
-  return lease_result(*response);
-}
-
-Result<Lease> Client::get_lease(uint64_t id) {
-  auto response = impl_->run(read_call(lease_target(id)));
-  if (!response) return response.error();
-  return lease_result(*response);
-}
-
-Result<RevokeResult> Client::revoke_lease(uint64_t id) {
-  auto response = impl_->run(write_call("DELETE", lease_target(id)));
-  if (!response) return response.error();
-  const auto document = parse_object(response->http.body);
-  if (!document) return malformed(*response, "lease revoke result");
-  return RevokeResult{get_number(*document, "deleted"), response->info};
-}
-
-Result<LeaseList> Client::list_leases() {
-  LeaseList list;
-  while (true) {
-    const uint64_t after = list.leases.empty() ? 0 : list.leases.back().id;
-    auto response = impl_->run(read_call(kApi + "/leases?after=" + std::to_string(after)));
-    if (!response) return response.error();
-    auto page = parse_leases(response->http.body);
-    if (!page) return malformed(*response, "list of leases");
-    list.info = response->info;
-    for (Lease& lease : page->leases) {
-      if (lease.id <= after) return malformed(*response, "sorted list of leases");
-      list.leases.push_back(std::move(lease));
-    }
-    if (!page->more || page->leases.empty()) return list;
+  if (!impl_->has_all_rules()) return impl_->watch(options, sink);
+  Client reader(impl_->for_background());
+  const CallLimits limits{{}, impl_->limits().cancel};
+  reader.limit_calls(limits);
+  if (options.from_revision == 0) {  // a server that lags would deliver old changes
+    const auto read = [&] { return reader.impl_->caller().read_revision(); };
+    const auto revision = impl_->has_succeeded() ? outlast(limits, read) : read();
+    if (!revision) return revision.error();
+    options.from_revision = *revision + 1;
   }
+  Result<bool> fetched = false;
+  auto end = impl_->watch(options, [&](const Change& change) {
+    if (change.kind != ChangeKind::kPut || !change.item.value_omitted) return sink(change);
+    Change whole = change;
+    fetched = outlast(limits, [&] { return reader.fetch_value(&whole.item, change.revision); });
+    return fetched.ok() && sink(whole);
+  });
+  if (!fetched) return fetched.error();
+  return end;
 }
 
 Result<ListResult> Client::stream(const ListOptions& options, const ItemSink& sink) {

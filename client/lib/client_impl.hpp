@@ -13,6 +13,7 @@
 #include "caller.hpp"
 #include "json.hpp"
 #include "nearest.hpp"
+#include "outage.hpp"
 #include "request_id.hpp"
 #include "watcher.hpp"
 
@@ -64,7 +65,7 @@ inline Call read_call(std::string target, std::string method = "GET") {
 
 inline Call key_read_call(const std::string& path, std::string query) {
   Call call = read_call(with_query(path, std::move(query)));
-  call.reads_keys = true;
+  call.reads_keys = call.is_cheap = true;
   return call;
 }
 
@@ -83,12 +84,24 @@ inline std::string text_of(const Json& document) {
 class Client::Impl {
  public:
   Impl(std::vector<Endpoint> servers, SharedState shared, const ClientOptions& options)
-      : transport_(transport_of(options)),
+      : options_(options),
         servers_(servers),
         shared_(std::move(shared)),
-        timeout_(options.timeout),
-        caller_(std::move(servers), shared_, options),
-        request_ids_(options.request_ids) {}
+        caller_(std::move(servers), shared_, options) {}
+
+  // Returns a client for a thread of the library, with the same session and limits.
+  std::unique_ptr<Impl> for_background() const {
+    ClientOptions options = options_;
+    options.all_rules = options.request_ids = true;
+    auto other = std::make_unique<Impl>(servers_, shared_, options);
+    other->set_limits(limits_);
+    other->caller_.inherit(caller_);
+    other->caller_.set_persistent(true);
+    return other;
+  }
+
+  bool has_all_rules() const { return options_.all_rules; }
+  bool has_succeeded() const { return shared_.cluster->has_succeeded(); }
 
   void set_limits(CallLimits limits) {
     limits_ = limits;
@@ -97,17 +110,23 @@ class Client::Impl {
   const CallLimits& limits() const { return limits_; }
   // The deadline of a call that starts now.
   Deadline deadline() const {
-    return std::min<Deadline>(Clock::now() + timeout_, limits_.deadline.value_or(Deadline::max()));
+    return std::min<Deadline>(Clock::now() + options_.timeout,
+                              limits_.deadline.value_or(Deadline::max()));
   }
 
-  // A watch uses its own connections, separate from those of other calls.
+  // A watch has its own connections.  Its first is that of the last call, whose node has worked.
   Result<WatchEnd> watch(const WatchOptions& options, const ChangeSink& sink) {
     std::vector<Endpoint> servers = servers_;
+    std::shared_ptr<Connection> proven;
     if (shared_.nearest) {
-      std::ranges::transform(shared_.nearest->order(timeout_, limits_), servers.begin(),
+      std::ranges::transform(shared_.nearest->order(options_.timeout, limits_), servers.begin(),
                              [this](size_t index) { return servers_[index]; });
+    } else if (caller_.current_server() < servers.size()) {
+      proven = caller_.take_connection();
+      std::ranges::rotate(servers,
+                          servers.begin() + static_cast<ptrdiff_t>(caller_.current_server()));
     }
-    return Watcher(transport_, std::move(servers), shared_, timeout_, limits_, options, sink).run();
+    return Watcher(servers, shared_, options_, limits_, options, sink).run(std::move(proven));
   }
 
   Credentials* credentials() { return shared_.credentials.get(); }
@@ -117,11 +136,11 @@ class Client::Impl {
   }
 
   Caller& caller() { return caller_; }
-  bool uses_request_ids() const { return request_ids_; }
+  bool uses_request_ids() const { return options_.request_ids; }
 
   // Attaches a request id to the call.  Returns an error if the id is not valid in a header.
   std::optional<Error> identify(Call* call, const RequestId& request) const {
-    if (request.id.empty() && !request_ids_) return std::nullopt;
+    if (request.id.empty() && !options_.request_ids) return std::nullopt;
     call->request_id = request.id.empty() ? RequestId(random_request_id()) : request;
     const std::string& id = call->request_id.id;
     if (!is_request_id(id)) {
@@ -147,13 +166,11 @@ class Client::Impl {
   }
 
  private:
-  const Transport transport_;
+  const ClientOptions options_;
   const std::vector<Endpoint> servers_;
   const SharedState shared_;
-  const std::chrono::milliseconds timeout_;
   CallLimits limits_;
   Caller caller_;
-  bool request_ids_;
 };
 
 }  // namespace kvstore::client

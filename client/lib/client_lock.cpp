@@ -2,6 +2,8 @@
 //
 // A lock is a queue of keys named NAME/LEASE, each attached to one contender's lease.  The oldest
 // key holds the lock.  Every other contender waits for its predecessor's key to be deleted.
+#include <kvstore/sdk/text/ascii.hpp>
+
 #include "cancel.hpp"
 #include "client_impl.hpp"
 #include "lock_rules.hpp"
@@ -50,18 +52,71 @@ Result<bool> await_turn(Client& client, const std::string& name, LockContender* 
   if (on_wait) on_wait(before);
   WatchOptions watch;
   watch.key = before.key;
+  watch.fails_over_early = true;
   watch.from_revision = listed->info.revision + 1;
   const auto end = client.watch(watch, [](const Change&) { return false; });
   if (!end && end.error().code != "compacted") return end.error();
   return false;
 }
 
+// This library writes the lease in decimal.
+uint64_t own_lease(const LockContender& own) {
+  return sdk::parse_number<uint64_t>(own.key.substr(own.key.rfind('/') + 1)).value_or(0);
+}
+
+// A lock waits out the refusals of a proxy.
+class Persistence {
+ public:
+  explicit Persistence(Caller& caller) : caller_(caller), before_(caller.is_persistent()) {
+    caller.set_persistent(true);
+  }
+  ~Persistence() { caller_.set_persistent(before_); }
+  Persistence(const Persistence&) = delete;
+  Persistence& operator=(const Persistence&) = delete;
+
+ private:
+  Caller& caller_;
+  const bool before_;
+};
+
 }  // namespace
+
+std::vector<Compare> LockContender::guard() const {
+  std::vector<Compare> both{Compare::mod_revision(key, fencing_token),
+                            Compare::mod_revision(key, own_lease(*this))};
+  both[0].target = Compare::Target::kCreateRevision;
+  both[1].target = Compare::Target::kLease;
+  return both;
+}
+
+Error lock_lost(const LockContender& holder) {
+  return {ErrorKind::kNotFound, "lease_not_found", "the lock " + holder.key + " is no longer held"};
+}
+
+Result<bool> await_removal(Client& client, const LockContender& held) {
+  const auto is_own = [&](const Item& item) {
+    return item.lease == own_lease(held) && item.create_revision == held.fencing_token;
+  };
+  while (true) {
+    const auto page = client.list_page(KeyRange::of_key(held.key));
+    if (!page) return page.error();
+    if (page->items.empty() || !is_own(page->items.front())) return true;
+    WatchOptions own;
+    own.key = held.key;
+    own.from_revision = page->info.revision + 1;
+    const auto end = client.watch(own, [&](const Change& change) {
+      return change.kind != ChangeKind::kDelete && is_own(change.item);
+    });
+    if (end) return true;
+    if (end.error().code != "compacted") return end.error();
+  }
+}
 
 Result<LockContender> Client::lock(const std::string& name, uint64_t lease, std::string_view value,
                                    const ContenderSink& on_wait) {
   if (lease == 0) return invalid_argument("a lock needs a lease: call grant_lease() first");
   LockContender own{name + "/" + std::to_string(lease), std::string(value)};
+  const Persistence persistence(impl_->caller());
   const auto joined = put(own.key, value, {}, {lease, {}});
   if (!joined) return joined.error();
   own.fencing_token = joined->revision;
@@ -74,6 +129,27 @@ Result<LockContender> Client::lock(const std::string& name, uint64_t lease, std:
       return is_first.error();
     sleep_unless_cancelled(impl_->limits(), kQueueRetryPause);
   }
+}
+
+Result<LockContender> Client::try_lock(const std::string& name, uint64_t lease,
+                                       std::string_view value) {
+  if (lease == 0) return invalid_argument("a lock needs a lease: call grant_lease() first");
+  const std::string key = name + "/" + std::to_string(lease);
+  if (const auto joined = put(key, value, {}, {lease, {}}); !joined) return joined.error();
+  const auto state = lock_holder(name);
+  if (state && state->holder && state->holder->key == key) return *state->holder;
+  if (const auto left = del(key); !left) return left.error();
+  if (!state) return state.error();
+  return Error{ErrorKind::kConditionFailed, "locked", "another client holds the lock"};
+}
+
+Result<PutResult> Client::proclaim(const LockContender& holder, std::string_view value) {
+  const auto done = txn({holder.guard(),
+                         {Operation::put(holder.key, std::string(value), {own_lease(holder), {}})},
+                         {}});
+  if (!done) return done.error();
+  if (!done->succeeded) return lock_lost(holder);
+  return PutResult{done->revision, done->info};
 }
 
 Result<LockState> Client::lock_holder(const std::string& name) {

@@ -40,6 +40,7 @@ Result<TxnResult> Client::txn(const Txn& txn, const RequestId& request) {
 Result<TxnResult> Client::txn_json(std::string_view document, const RequestId& request) {
   Call call = write_call("POST", kApi + "/txn");
   call.is_write = txn_writes(document);
+  call.is_cheap = !call.is_write;
   if (call.is_write) {
     if (auto error = impl_->identify(&call, request)) return *error;
   }
@@ -55,6 +56,7 @@ Result<BatchResult> Client::batch(const std::vector<Operation>& operations,
                                   const RequestId& request) {
   Call call = write_call("POST", kApi + "/batch");
   call.is_write = std::any_of(operations.begin(), operations.end(), writes);
+  call.is_cheap = !call.is_write;
   if (call.is_write) {
     if (auto error = impl_->identify(&call, request)) return *error;
   }

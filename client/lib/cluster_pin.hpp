@@ -1,6 +1,7 @@
 // Pins a client to one cluster id.
 #pragma once
 
+#include <atomic>
 #include <mutex>
 #include <string>
 #include <string_view>
@@ -30,7 +31,12 @@ class ClusterPin {
     return id_.empty() || id_ == id;
   }
 
+  // True once a call has worked.  Later failures are then outages rather than mistakes.
+  bool has_succeeded() const { return has_succeeded_; }
+  void note_success() { has_succeeded_ = true; }
+
  private:
+  std::atomic<bool> has_succeeded_{false};
   mutable std::mutex mutex_;
   std::string id_;
 };

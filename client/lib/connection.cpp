@@ -70,10 +70,17 @@ size_t ConnectionList::find_or_add(Endpoint endpoint, bool from_tls) {
   return index;
 }
 
+void ConnectionList::renew(size_t index) {
+  const auto busy =
+      std::exchange(connections_[index], transport_.create((*this)[index].endpoint(), shared_));
+  connections_[index]->addresses_ = busy->addresses_;
+  connections_[index]->avoided_ = busy->avoided_;
+}
+
 Connection::Connection(Endpoint endpoint, SharedState shared)
     : shared_(std::move(shared)),
       endpoint_(std::move(endpoint)),
-      addresses_(endpoint_.host, endpoint_.port) {}
+      addresses_(std::make_shared<sdk::HostAddresses>(endpoint_.host, endpoint_.port)) {}
 
 Connection::~Connection() = default;
 
@@ -89,18 +96,27 @@ std::optional<std::string> Connection::connect(Deadline deadline, CancelState* c
   };
   sdk::HostAddresses::Found found;
   do {
-    found = addresses_.find(kCancelInterval);
+    found = addresses_->find(kCancelInterval);
   } while (found.is_pending && !must_stop());
+  std::erase_if(avoided_, [&](const auto& address) {
+    return std::ranges::count(found.addresses, address) == 0;
+  });
+  for (const sdk::SocketAddress& address : avoided_) {
+    std::erase(found.addresses, address);
+    found.addresses.push_back(address);
+  }
   std::string error = found.error;
   for (const sdk::SocketAddress& address : found.addresses) {
     if (!error.empty() && must_stop()) break;
+    address_ = address;
     const auto failure = open(address, deadline, cancel);
     if (!failure) {
-      addresses_.prefer(address);
+      addresses_->prefer(address);
       return std::nullopt;
     }
     // An address that accepted the connection has the more useful error.
     if (error.empty() || tls_) error = *failure;
+    avoid_address();
     close();
   }
   return error;
@@ -127,6 +143,17 @@ std::optional<std::string> Connection::open(const sdk::SocketAddress& address, D
   } catch (const Poco::Exception& e) {
     return describe(e);
   }
+}
+
+void Connection::avoid_address() {
+  std::erase(avoided_, address_);
+  avoided_.push_back(address_);
+}
+
+bool Connection::has_input() {
+  char byte = 0;
+  if (tls_) return tls_->has_input();
+  return ::recv(descriptor(), &byte, 1, MSG_DONTWAIT | MSG_PEEK) >= 0 || errno != EAGAIN;
 }
 
 void Connection::close() {
@@ -178,24 +205,33 @@ Exchange Connection::exchange(const HttpRequest& request, Deadline deadline) {
         return {ExchangeEnd::kNotConnected, {}, std::move(*error)};
       }
     }
-    Exchange result = transmit(request, "Bearer " + state.token.text, deadline);
-    if (!credentials->has_password() || !rejects_token(result)) return result;
-    // The request had no effect, so it can be sent again.
-    credentials->discard(state.token.text);
-    if (!is_first) return result;
+    sent_token_ = state.token.text;
+    Exchange result = transmit(request, "Bearer " + sent_token_, deadline);
+    // A rejected request had no effect, so it can be sent again.
+    if (!rejects_token(result) || !credentials->discard(sent_token_) || !is_first) return result;
   }
+}
+
+Exchange Connection::finish(const HttpRequest& request, Deadline deadline) {
+  if (!has_input()) return close_after({ExchangeEnd::kTimedOut, {}, "timed out"});
+  Exchange result = receive_response(request, deadline);
+  result.has_new_token =
+      shared_.credentials && rejects_token(result) && shared_.credentials->discard(sent_token_);
+  return result;
 }
 
 // Sets `token` on success.  Otherwise returns the outcome for `original`, which was not sent.
 Exchange Connection::log_in(const HttpRequest& original, Deadline deadline, Token* token) {
   Credentials& credentials = *shared_.credentials;
-  const ValueSource body = ValueSource::of(credentials.login_document());
+  const std::string document = credentials.login_document();
+  const ValueSource body = ValueSource::of(document);
   HttpRequest request;
   request.method = "POST";
   request.target = kLoginPath;
   request.headers = {{"Content-Type", "application/json"}};
   request.body = &body;
   request.cancel = original.cancel;
+  request.silence = original.silence;
   auto error = connect(deadline, request.cancel);
   Exchange result = error ? Exchange{ExchangeEnd::kNotConnected, {}, std::move(*error)}
                           : transmit(request, "", deadline);

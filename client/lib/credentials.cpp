@@ -1,8 +1,12 @@
 #include "credentials.hpp"
 
 #include <algorithm>
+#include <cerrno>
+#include <filesystem>
+#include <fstream>
 
 #include <kvstore/sdk/text/json.hpp>
+#include <kvstore/sdk/text/secret.hpp>
 
 #include "json.hpp"
 
@@ -20,39 +24,83 @@ bool is_token(std::string_view text) {
          std::ranges::all_of(text, [](char c) { return c > ' ' && c <= '~'; });
 }
 
-Error invalid_credential(const char* message) {
+Error invalid_credential(const std::string& message) {
   return {ErrorKind::kInvalidArgument, "invalid_argument", message};
+}
+
+Result<std::string> secret_in(const std::string& path) {
+  std::ifstream file(path, std::ios::binary);
+  std::string text(2 * kTokenBytesMax, '\0'), problem;
+  file.read(text.data(), static_cast<std::streamsize>(text.size()));
+  if (!file.is_open() || file.bad())
+    return invalid_credential("cannot read the credential in " + path + ": " +
+                              std::generic_category().message(errno));
+  text.resize(static_cast<size_t>(file.gcount()));
+  const auto secret = sdk::parse_secret(text, &problem);
+  if (!secret) return invalid_credential(path + " " + problem);
+  return std::string(*secret);
 }
 
 }  // namespace
 
 Result<std::shared_ptr<Credentials>> Credentials::create(const ClientOptions& options) {
-  const bool has_user = !options.user.empty() || !options.password.empty();
-  if (!has_user && options.token.empty()) return std::shared_ptr<Credentials>();
-  auto out = std::make_shared<Credentials>();
-  if (!has_user) {
-    if (!is_token(options.token)) {
-      return invalid_credential("the token must be 1 to 4096 visible ASCII characters");
-    }
-    out->token_.text = options.token;
-    return out;
-  }
-  if (!options.token.empty()) return invalid_credential("give a token or a user, not both");
-  if (options.user.empty() || options.password.empty()) {
+  const bool has_password = !options.password.empty() || !options.password_file.empty();
+  const bool has_user = !options.user.empty() || has_password;
+  const bool has_token = !options.token.empty() || !options.token_file.empty();
+  if (!has_user && !has_token) return std::shared_ptr<Credentials>();
+  if (has_user && has_token) return invalid_credential("give a token or a user, not both");
+  if (has_user && (options.user.empty() || !has_password))
     return invalid_credential("a login needs both a user and a password");
+  auto out = std::make_shared<Credentials>();
+  out->user_ = options.user;
+  const std::string& path = has_user ? options.password_file : options.token_file;
+  std::string secret = has_user ? options.password : options.token;
+  if (secret.empty()) {
+    const auto found = secret_in(path);
+    if (!found) return found.error();
+    secret = has_user ? *found : sdk::trim(*found);
+  }
+  if (auto error = out->set_secret(secret)) return *error;
+  // A pipe can be read only once.
+  if (std::error_code ignored; std::filesystem::is_regular_file(path, ignored))
+    out->file_ = std::filesystem::absolute(path, ignored);
+  return out;
+}
+
+std::optional<Error> Credentials::set_secret(std::string_view text) {
+  if (!has_password()) {
+    if (!is_token(text))
+      return invalid_credential("the token must be 1 to 4096 visible ASCII characters");
+    token_.text = text;
+    return std::nullopt;
   }
   try {
-    out->login_document_ = Json{{"user", options.user}, {"password", options.password}}.dump();
+    login_document_ = Json{{"user", user_}, {"password", text}}.dump();
   } catch (const Json::type_error&) {
     return invalid_credential("the user and the password must be UTF-8");
   }
-  return out;
+  return std::nullopt;
+}
+
+void Credentials::follow_file() {
+  if (!follows_file()) return;
+  read_at_ = std::chrono::steady_clock::now();
+  // The file may be half replaced.
+  if (const auto found = secret_in(file_))
+    static_cast<void>(set_secret(has_password() ? *found : sdk::trim(*found)));
+}
+
+std::string Credentials::login_document() {
+  const std::lock_guard lock(mutex_);
+  follow_file();
+  return login_document_;
 }
 
 Credentials::State Credentials::acquire(TimePoint deadline, const CancelState* cancel) {
   std::unique_lock lock(mutex_);
   while (true) {
     const TimePoint now = std::chrono::steady_clock::now();
+    if (!has_password() && now >= read_at_ + std::chrono::seconds(1)) follow_file();
     if (now >= expires_at_) token_ = {};
     if (!login_started_ && (token_.text.empty() || now >= renew_at_)) {
       login_started_ = now;
@@ -84,9 +132,11 @@ std::optional<Token> Credentials::finish_login(std::string_view response) {
   return token;
 }
 
-void Credentials::discard(const std::string& token) {
+bool Credentials::discard(const std::string& token) {
   const std::lock_guard lock(mutex_);
-  if (token_.text == token) token_ = {};
+  if (has_password() && token_.text == token) token_ = {};
+  follow_file();
+  return token_.text != token;
 }
 
 }  // namespace kvstore::client

@@ -31,20 +31,27 @@ class Credentials {
   // Returns null if the options have no credential.  Errors: kInvalidArgument.
   static Result<std::shared_ptr<Credentials>> create(const ClientOptions& options);
 
-  bool has_password() const { return !login_document_.empty(); }
+  bool has_password() const { return !user_.empty(); }
+  bool follows_file() const { return !file_.empty(); }
   // The body of a login request.
-  const std::string& login_document() const { return login_document_; }
+  std::string login_document();
 
   // Without a token, waits for the login of another thread until `deadline` or cancellation.
   State acquire(TimePoint deadline, const CancelState* cancel);
   // `response` is the body of a successful login, or empty.  Returns the new token if it has one.
   std::optional<Token> finish_login(std::string_view response);
-  // Forgets a session token that a server has rejected.
-  void discard(const std::string& token);
+  // Reports a token that a server has rejected.  Returns true if the next request has another.
+  bool discard(const std::string& token);
 
  private:
-  std::string login_document_;
+  // These require mutex_.  They change nothing after an error.
+  std::optional<Error> set_secret(std::string_view text);
+  void follow_file();
+
+  std::string user_, file_;
   std::mutex mutex_;
+  std::string login_document_;
+  TimePoint read_at_;
   std::condition_variable changed_;
   Token token_;
   TimePoint renew_at_ = TimePoint::max(), expires_at_ = TimePoint::max();

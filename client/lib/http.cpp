@@ -14,7 +14,9 @@
 #include <Poco/Net/NetException.h>
 #include <Poco/Net/StreamSocket.h>
 
+#include "codec.hpp"
 #include "poco_support.hpp"
+#include "response.hpp"
 
 namespace kvstore::client {
 namespace {
@@ -40,11 +42,13 @@ class HttpConnection::Session : public Poco::Net::HTTPClientSession {
     attachSocket(stream);
   }
 
-  void set_deadline(Deadline deadline) {
+  void set_deadline(Deadline deadline, Clock::duration silence = {}) {
+    if (silence.count() != 0) deadline = std::min(deadline, Clock::now() + silence);
     socket().setSendTimeout(time_left(deadline));
     socket().setReceiveTimeout(time_left(deadline));
   }
 
+  using HTTPClientSession::flushRequest;
   // Ends a request whose body could not be sent in full, so that an early response can be read.
   void abandon_request() {
     try {
@@ -132,6 +136,34 @@ bool has_body(const HttpRequest& request, const Poco::Net::HTTPResponse& head) {
          head.get("Content-Length", "") != "0";
 }
 
+bool is_marked(const Poco::Net::HTTPResponse& head) {
+  return head.has("X-Kvstore-Node") || head.has(kClusterField) || head.has("X-Kvstore-Revision");
+}
+
+// Another program may answer everything with 200, but a proxy may also remove kvstore's headers.
+bool is_plausible(const HttpRequest& request, const HttpResponse& head) {
+  const std::string_view type = head.header("Content-Type");
+  if (!request.sink)
+    return type.starts_with(request.target.starts_with("/api/v1/metrics") ? "text/plain"
+                                                                          : "application/json");
+  if (!request.target.starts_with("/api/v1/kv/"))
+    return type == "application/x-ndjson" || request.target.starts_with("/api/v1/admin/snapshot");
+  return type == "application/octet-stream" && read_etag(head) != 0;
+}
+
+bool is_data_document(const std::string& body) {
+  const auto document = parse_object(body);
+  const auto has = [&](const char* name) {
+    return document && document->value(name, Json()).is_number();
+  };
+  return has("revision") || has("mod_revision") || has("ttl_ms") || has("deleted");
+}
+
+Exchange foreign_success() {
+  return {
+      ExchangeEnd::kForeign, {}, "the response is not one of this API (is it a kvstore server?)"};
+}
+
 Headers copy_headers(const Poco::Net::HTTPResponse& response) {
   Headers out;
   for (const auto& [name, value] : response) out.emplace_back(name, value);
@@ -168,28 +200,41 @@ void HttpConnection::detach() {
 
 Exchange HttpConnection::transmit(const HttpRequest& request, const std::string& authorization,
                                   Deadline deadline) {
-  Exchange result;
-  const CancelGuard guard(request.cancel, descriptor());
   if (request.cancel != nullptr && request.cancel->is_cancelled()) {
     close();
     return {ExchangeEnd::kNotConnected, {}, "cancelled"};
   }
+  return guarded(request, [&] {
+    Exchange sent = write_request(request, authorization, deadline);
+    if (sent.end != ExchangeEnd::kPending || request.defers_response) return sent;
+    return read_head(request, deadline);
+  });
+}
+
+Exchange HttpConnection::receive_response(const HttpRequest& request, Deadline deadline) {
+  return guarded(request, [&] { return read_head(request, deadline); });
+}
+
+Exchange HttpConnection::guarded(const HttpRequest& request,
+                                 const std::function<Exchange()>& step) {
+  Exchange result;
+  const CancelGuard guard(request.cancel, descriptor());
   try {
-    result = run(request, authorization, deadline);
+    result = step();
   } catch (const Poco::TimeoutException&) {
     result = {ExchangeEnd::kTimedOut, {}, "timed out"};
   } catch (const Poco::Exception& e) {
     result = {ExchangeEnd::kConnectionLost, {}, describe(e)};
   }
+  if (result.end == ExchangeEnd::kPending) return result;
   if (result.end != ExchangeEnd::kResponded) return close_after(std::move(result));
   if (sdk::equal_ignoring_case(result.response.header("Connection"), "close")) close();
   return result;
 }
 
-Exchange HttpConnection::run(const HttpRequest& request, const std::string& authorization,
-                             Deadline deadline) {
-  const Clock::duration extension =
-      request.progress_extends ? deadline - Clock::now() : Clock::duration::zero();
+Exchange HttpConnection::write_request(const HttpRequest& request, const std::string& authorization,
+                                       Deadline deadline) {
+  sent_at_ = Clock::now();
   std::string target = request.target;
   if (!shared_.keyspace.empty())
     target.insert(std::string_view("/api/v1").size(), "/keyspaces/" + shared_.keyspace);
@@ -197,13 +242,14 @@ Exchange HttpConnection::run(const HttpRequest& request, const std::string& auth
   for (const auto& [name, value] : request.headers) head.set(name, value);
   if (!authorization.empty()) head.set("Authorization", authorization);
   const std::string wanted = shared_.cluster->id();
-  if (!wanted.empty()) head.set(kClusterField, wanted);
+  has_sent_cluster_ = !wanted.empty();
+  if (has_sent_cluster_) head.set(kClusterField, wanted);
   head.setContentLength64(request.body ? static_cast<int64_t>(request.body->bytes) : 0);
 
-  const auto rearm = [&] { session_->set_deadline(deadline); };
+  const auto rearm = [&] { session_->set_deadline(deadline, request.silence); };
   rearm();
   std::ostream& out = session_->sendRequest(head);
-  bool complete = true;
+  has_sent_all_ = true;
   if (request.body) {
     const Upload upload = send_body(out, *request.body, rearm, deadline);
     if (upload == Upload::kTimedOut) return {ExchangeEnd::kTimedOut, {}, "timed out"};
@@ -212,12 +258,18 @@ Exchange HttpConnection::run(const HttpRequest& request, const std::string& auth
     }
     // A server may reject a request before reading the whole body.  Prefer its response to the
     // write error.
-    complete = upload == Upload::kDone;
-    if (!complete) session_->abandon_request();
+    has_sent_all_ = upload == Upload::kDone;
+    if (!has_sent_all_) session_->abandon_request();
   }
+  session_->flushRequest();
+  return {ExchangeEnd::kPending, {}, {}};
+}
 
+Exchange HttpConnection::read_head(const HttpRequest& request, Deadline deadline) {
+  const Clock::duration extension =
+      request.progress_extends ? deadline - sent_at_ : Clock::duration::zero();
   Poco::Net::HTTPResponse response_head;
-  rearm();
+  session_->set_deadline(deadline, request.silence);
   std::istream& in = session_->receiveResponse(response_head);
   // Poco takes the end of the connection for the end of the header.
   if (request.idle_timeout.count() != 0)
@@ -226,12 +278,12 @@ Exchange HttpConnection::run(const HttpRequest& request, const std::string& auth
     return {ExchangeEnd::kConnectionLost, {}, "connection lost while reading the response"};
   const std::string cluster = response_head.get(kClusterField, "");
   if (!cluster.empty() && !shared_.cluster->accepts(cluster, response_head.getStatus() < 500)) {
-    return {wanted.empty() ? ExchangeEnd::kOtherClusterResponded : ExchangeEnd::kOtherCluster,
+    return {has_sent_cluster_ ? ExchangeEnd::kOtherCluster : ExchangeEnd::kOtherClusterResponded,
             {},
             "belongs to cluster " + cluster + ", not to " + shared_.cluster->id()};
   }
   Exchange result = read_response(request, response_head, in, deadline, extension);
-  if (!complete && result.end == ExchangeEnd::kResponded) {
+  if (!has_sent_all_ && result.end == ExchangeEnd::kResponded) {
     result.response.headers.emplace_back("Connection", "close");
   }
   return result;
@@ -244,6 +296,8 @@ Exchange HttpConnection::read_response(const HttpRequest& request,
   Exchange result;
   result.response.status = static_cast<int>(response_head.getStatus());
   result.response.headers = copy_headers(response_head);
+  const bool is_doubtful = result.response.status / 100 == 2 && !is_marked(response_head);
+  if (is_doubtful && !is_plausible(request, result.response)) return foreign_success();
 
   bool too_large = false;
   const ValueSink collect = [&](uint64_t, std::string_view bytes) {
@@ -266,7 +320,7 @@ Exchange HttpConnection::read_response(const HttpRequest& request,
     result.message = "the response ended";
     return result;
   }
-  const auto rearm = [&] { session_->set_deadline(deadline); };
+  const auto rearm = [&] { session_->set_deadline(deadline, request.silence); };
   uint64_t total = 0;
   const Download download =
       receive_body(in, to_sink ? request.sink : collect, rearm, deadline, extension, total);
@@ -279,6 +333,8 @@ Exchange HttpConnection::read_response(const HttpRequest& request,
   if (download == Download::kLost || short_body) {
     return {ExchangeEnd::kConnectionLost, {}, "connection lost while reading the response"};
   }
+  if (is_doubtful && request.defers_response && !to_sink && !is_data_document(result.response.body))
+    return foreign_success();
   result.end = ExchangeEnd::kResponded;
   return result;
 }

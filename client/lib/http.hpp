@@ -48,6 +48,10 @@ struct HttpRequest {
   // If nonzero, the body of a 200 response is streamed to the sink with this idle timeout.  The
   // deadline then applies only to the response header.
   std::chrono::milliseconds idle_timeout{0};
+  // If true, the exchange ends with kPending once the request is sent.  Only for HTTP.
+  bool defers_response = false;
+  // If nonzero, the exchange ends after this time without progress, even before its deadline.
+  Clock::duration silence{0};
 };
 
 struct HttpResponse {
@@ -73,12 +77,15 @@ enum class ExchangeEnd {
   kSinkStopped,     // HttpRequest::sink returned false
   kOtherCluster,    // the server belongs to another cluster and did nothing
   kOtherClusterResponded,  // as above, but it may have executed the request
+  kForeign,                // a success that does not come from kvstore
+  kPending,                // see Connection::finish()
 };
 
 struct Exchange {
   ExchangeEnd end = ExchangeEnd::kNotConnected;
-  HttpResponse response;  // valid when kResponded
-  std::string message;    // otherwise a readable reason, such as "connection refused"
+  HttpResponse response;       // valid when kResponded
+  std::string message;         // otherwise a readable reason, such as "connection refused"
+  bool has_new_token = false;  // after finish(): the token was rejected, and there is another
 };
 
 class NearestServers;
@@ -115,12 +122,20 @@ class Connection {
   // Returns the certificates of the server as PEM, or "" without an open TLS connection.
   std::string server_certificates() const { return tls_ ? tls_->server_certificates() : ""; }
 
- protected:
+  // Completes an exchange that is pending, without waiting for the response to begin.
+  Exchange finish(const HttpRequest& request, Deadline deadline);
+  // These two require an open connection.
+  bool has_input();
+  int descriptor() const;
+
+  // Makes later connections prefer the other addresses of the host.
+  void avoid_address();
   void close();
+
+ protected:
   // Closes the connection, and completes `failure` with the reason that TLS has given.
   Exchange close_after(Exchange failure);
-  // The next four require an open connection.
-  int descriptor() const;
+  // The next three require an open connection.
   // Like recv() and send(), but never block.
   ssize_t receive(char* buffer, size_t capacity);
   ssize_t send(std::string_view bytes);
@@ -141,13 +156,19 @@ class Connection {
   // `authorization` is the value of that header; empty: none.
   virtual Exchange transmit(const HttpRequest& request, const std::string& authorization,
                             Deadline deadline) = 0;
+  // Only for a protocol that honours HttpRequest::defers_response.
+  virtual Exchange receive_response(const HttpRequest&, Deadline) { return {}; }
 
   std::optional<std::string> open(const sdk::SocketAddress& address, Deadline deadline,
                                   CancelState* cancel);
   Exchange log_in(const HttpRequest& original, Deadline deadline, Token* token);
 
+  friend class ConnectionList;
   const Endpoint endpoint_;
-  sdk::HostAddresses addresses_;
+  std::shared_ptr<sdk::HostAddresses> addresses_;
+  sdk::SocketAddress address_;                       // of the latest connection
+  std::vector<sdk::SocketAddress> avoided_;          // the latest failure last
+  std::string sent_token_;                           // of the latest request
   std::unique_ptr<Poco::Net::StreamSocket> socket_;  // null: not connected
   std::unique_ptr<TlsStream> tls_;                   // null: not encrypted
   bool is_private_ = false;                          // encrypted, or to a loopback address
@@ -165,6 +186,13 @@ class ConnectionList {
 
   size_t size() const { return connections_.size(); }
   Connection& operator[](size_t index) const { return *connections_[index]; }
+  const std::shared_ptr<Connection>& share(size_t index) const { return connections_[index]; }
+  // Replaces a connection that is in use elsewhere.
+  void renew(size_t index);
+  // Puts such a connection back.
+  void restore(size_t index, std::shared_ptr<Connection> connection) {
+    connections_[index] = std::move(connection);
+  }
   // Returns the index of a server that another has named.  It may replace another such server.
   size_t find_or_add(Endpoint endpoint, bool from_tls);
 
@@ -172,7 +200,7 @@ class ConnectionList {
   const Transport transport_;
   const SharedState shared_;
   const size_t configured_count_;
-  std::vector<std::unique_ptr<Connection>> connections_;
+  std::vector<std::shared_ptr<Connection>> connections_;
   size_t discovered_count_ = 0;
 };
 
@@ -196,12 +224,20 @@ class HttpConnection final : public Connection {
   void detach() override;
   Exchange transmit(const HttpRequest& request, const std::string& authorization,
                     Deadline deadline) override;
-  Exchange run(const HttpRequest& request, const std::string& authorization, Deadline deadline);
+  Exchange receive_response(const HttpRequest& request, Deadline deadline) override;
+  // Runs `step` cancellably, and closes the connection if it is not reusable afterwards.
+  Exchange guarded(const HttpRequest& request, const std::function<Exchange()>& step);
+  Exchange write_request(const HttpRequest& request, const std::string& authorization,
+                         Deadline deadline);
+  Exchange read_head(const HttpRequest& request, Deadline deadline);
   // Reads the body that follows `response_head`.  Progress extends `deadline` by `extension`.
   Exchange read_response(const HttpRequest& request, const Poco::Net::HTTPResponse& response_head,
                          std::istream& in, Deadline deadline, Clock::duration extension);
 
   std::unique_ptr<Session> session_;  // null: not connected
+  // Of the latest request.
+  Deadline sent_at_;
+  bool has_sent_cluster_ = false, has_sent_all_ = false;
 };
 
 }  // namespace kvstore::client

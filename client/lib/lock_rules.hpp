@@ -21,4 +21,8 @@ inline bool is_temporary_failure(const Error& error) {
   return error.kind == ErrorKind::kUnreachable || error.kind == ErrorKind::kNoLeader;
 }
 
+Error lock_lost(const LockContender& holder);
+// Returns a value once the key of a held lock has been deleted or detached from its lease.
+Result<bool> await_removal(Client& client, const LockContender& held);
+
 }  // namespace kvstore::client

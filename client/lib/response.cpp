@@ -36,7 +36,9 @@ ErrorResponse read_non_api_error(const HttpResponse& response, bool is_write) {
                       " without an error document (is it a kvstore server? "
                       "Its gRPC port needs --protocol grpc)";
   const int status = response.status;
-  const bool busy = status == 429;
+  if (status == 413)
+    out.error.message = "a proxy returned HTTP 413: the request is too large for it";
+  const bool busy = status == 429 || status == 408;
   const bool gateway = status == 502 || status == 503 || status == 504;
   out.retryable = busy || (gateway && !is_write);
   const bool unknown = is_write && !busy && status >= 500;
@@ -81,7 +83,9 @@ ErrorResponse read_error_response(const HttpResponse& response, bool is_write) {
   const Json document = sdk::parse_json<Json>(response.body);
   const Json* error = document.is_object() ? find_object(document, "error") : nullptr;
   ErrorResponse out = read_non_api_error(response, is_write);
-  if (error != nullptr) {
+  out.is_foreign = error == nullptr ||
+                   (!error->contains("committed") && response.header("X-Kvstore-Node").empty());
+  if (!out.is_foreign) {
     const bool not_done = is_not_done(*error);
     out.error = error_of(*error, response.status, is_write);
     out.retryable = get_bool(*error, "retryable") && (not_done || !is_write);

@@ -16,7 +16,8 @@ namespace kvstore::client {
 // An error response and its retry hints.
 struct ErrorResponse {
   Error error;
-  bool retryable = false;  // safe to retry later or on another server
+  bool retryable = false;   // safe to retry later or on another server
+  bool is_foreign = false;  // from a proxy or another program
   // The servers that accept this request instead: the leader, or the hosts of the keyspace.
   std::vector<Endpoint> redirects;
 };
@@ -24,6 +25,11 @@ struct ErrorResponse {
 // Parses an unsuccessful response.  If `is_write` is true and the response does not state the
 // outcome, the error is kUnknownOutcome.
 ErrorResponse read_error_response(const HttpResponse& response, bool is_write);
+
+// Returns true for a rejected token whose file may be about to change.
+inline bool awaits_credential(const SharedState& shared, const Error& error) {
+  return error.code == "invalid_token" && shared.credentials && shared.credentials->follows_file();
+}
 
 // Converts the "error" object of a response or batch operation.  `is_write` is as above.
 Error error_of(const Json& error, int status, bool is_write);

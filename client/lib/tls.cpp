@@ -58,7 +58,7 @@ Result<SslContext> load_context(const TlsOptions& options) {
   // Without this, OpenSSL prompts for the passphrase of an encrypted key.
   SSL_CTX_set_default_passwd_cb(context, [](char*, int, int, void*) { return 0; });
   if (options.ca_file.empty()) {
-    SSL_CTX_set_default_verify_paths(context);
+    if (!options.configure) SSL_CTX_set_default_verify_paths(context);
   } else if (SSL_CTX_load_verify_file(context, options.ca_file.c_str()) != 1) {
     return file_failure(options.ca_file, "not a CA certificate in PEM format");
   }
@@ -199,6 +199,10 @@ std::optional<Error> TlsContext::load() {
   if (context_ && stamps == file_stamps_) return std::nullopt;
   const auto context = load_context(options_);
   if (!context) return context.error();
+  if (options_.configure && !options_.configure(context->get())) {
+    ERR_clear_error();
+    return Error{ErrorKind::kInvalidArgument, "invalid_argument", "TlsOptions::configure failed"};
+  }
   context_ = *context;
   SSL_CTX_sess_set_new_cb(context_.get(), TlsStream::Callbacks::on_ticket);
   file_stamps_ = std::move(stamps);
@@ -309,6 +313,16 @@ ssize_t TlsStream::write(const char* data, size_t bytes) {
   ERR_clear_error();
   errno = socket_error_;
   return -1;
+}
+
+bool TlsStream::has_input() {
+  if (!error_.empty()) return true;
+  ERR_clear_error();
+  char byte = 0;
+  const int got = SSL_peek(ssl_, &byte, 1);
+  if (got > 0 || at_end_ || SSL_get_error(ssl_, got) == SSL_ERROR_ZERO_RETURN) return true;
+  fail(got);
+  return errno != EAGAIN;
 }
 
 bool TlsStream::has_pending() const {

@@ -66,6 +66,8 @@ class TlsStream {
   // The next call must begin with the bytes that were not taken.
   ssize_t write(const char* data, size_t bytes);
 
+  // Returns true unless read() would fail with EAGAIN.
+  bool has_input();
   // POLLIN or POLLOUT.
   short events() const { return events_; }
   // Returns true if input is buffered.  It does not make the socket readable.

@@ -12,20 +12,30 @@ using std::chrono::milliseconds;
 
 constexpr milliseconds kReconnectDelayFirst{50};
 constexpr milliseconds kReconnectDelayLast{1000};
+constexpr milliseconds kHeartbeatMin{100}, kHeartbeatMax{5000};
 
 }  // namespace
 
-Watcher::Watcher(Transport transport, std::vector<Endpoint> servers, const SharedState& shared,
-                 milliseconds timeout, const CallLimits& limits, const WatchOptions& options,
+Watcher::Watcher(const std::vector<Endpoint>& servers, const SharedState& shared,
+                 const ClientOptions& client, const CallLimits& limits, const WatchOptions& options,
                  const ChangeSink& sink)
-    : connections_(transport, std::move(servers), shared),
-      limits_(limits),
+    : shared_(shared),
+      checker_(servers, shared, client),
+      connections_(transport_of(client), servers, shared),
+      limits_{{}, limits.cancel},
       options_(options),
-      timeout_(timeout),
+      timeout_(client.timeout),
+      has_all_rules_(client.all_rules),
+      can_ask_for_heartbeats_(client.transport == nullptr),
       lines_(options.from_revision, &sink, options.on_progress),
-      reconnect_deadline_(Clock::now() + timeout) {}
+      reconnect_deadline_(Clock::now() + timeout_) {
+  checker_.set_limits(limits_);
+  if (options.fails_over_early || has_all_rules_)
+    heartbeat_ = std::clamp(timeout_ / 3, kHeartbeatMin, kHeartbeatMax);
+}
 
-Result<WatchEnd> Watcher::run() {
+Result<WatchEnd> Watcher::run(std::shared_ptr<Connection> first) {
+  if (first) connections_.restore(0, std::move(first));
   milliseconds backoff = kReconnectDelayFirst;
   for (size_t turn = 0; !result_; ++turn) {
     Connection& connection = connections_[turn % connections_.size()];
@@ -33,7 +43,8 @@ Result<WatchEnd> Watcher::run() {
       // Pause after data too, because a proxy may cut each stream as soon as it begins.
       const auto left =
           std::chrono::duration_cast<milliseconds>(reconnect_deadline_ - Clock::now());
-      if (!received_data_ && left <= backoff) {
+      const bool outlasts = has_all_rules_ && shared_.cluster->has_succeeded();
+      if (!received_data_ && left <= backoff && !outlasts) {
         return Error{ErrorKind::kUnreachable, "unreachable",
                      "no server can serve the watch" + notes_};
       }
@@ -45,8 +56,11 @@ Result<WatchEnd> Watcher::run() {
       return Error{ErrorKind::kCancelled, "cancelled", "cancelled by the caller"};
     }
     const Exchange exchange = connect(connection);
+    connection.avoid_address();
+    connection.close();
     if (received_data_) backoff = kReconnectDelayFirst;
     if (!handle_exchange(exchange, connection.endpoint())) break;
+    set_connected(false);
     if (received_data_ && !options_.reconnects)
       return Error{ErrorKind::kUnreachable, "disconnected", "the watch has ended" + notes_};
   }
@@ -57,6 +71,8 @@ std::string Watcher::target() const {
   std::string out = "/api/v1/watch?";
   out += options_.key.empty() ? "prefix=" + percent_encode(options_.prefix)
                               : "key=" + percent_encode(options_.key);
+  if (heartbeat_.count() != 0 && can_ask_for_heartbeats_)
+    out += "&heartbeat=" + std::to_string(heartbeat_.count()) + "ms";
   if (lines_.next() != 0) out += "&from_revision=" + std::to_string(lines_.next());
   if (options_.with_prev) out += "&prev=true";
   if (options_.with_origin) out += "&origin=true";
@@ -73,6 +89,8 @@ Exchange Watcher::connect(Connection& connection) {
   request.target = target();
   request.headers.emplace_back("Accept", "application/x-ndjson");
   request.idle_timeout = options_.idle_timeout;
+  if (heartbeat_.count() != 0)
+    request.idle_timeout = std::min(request.idle_timeout, 3 * heartbeat_);
   request.sink = [this](uint64_t, std::string_view text) { return handle_text(text); };
   request.cancel = limits_.cancel ? &limits_.cancel->state() : nullptr;
   if (auto error = connection.connect(Clock::now() + timeout_, request.cancel)) {
@@ -84,6 +102,8 @@ Exchange Watcher::connect(Connection& connection) {
 
 void Watcher::alive() {
   received_data_ = true;
+  shared_.cluster->note_success();
+  refused_since_.reset();
   notes_.clear();
   reconnect_deadline_ = Clock::now() + options_.reconnect_timeout;
 }
@@ -93,9 +113,37 @@ bool Watcher::stop(Error error) {
   return false;
 }
 
+void Watcher::set_connected(bool is_connected) {
+  is_connected_ = is_connected;
+  if (options_.on_connection) options_.on_connection(is_connected);
+}
+
+// A node that is cut off from its cluster still sends heartbeats.  `before` is lines_.next() before
+// the latest text.
+bool Watcher::keeps_up(uint64_t before) {
+  const bool has_advanced = lines_.next() > before || !lines_.is_idle();
+  if (has_advanced || !received_data_) checked_at_ = Clock::now();
+  const bool is_due = Clock::now() > checked_at_ + std::min(timeout_, 3 * kHeartbeatMax) / 2;
+  if (options_.reconnects && (is_due || ((!received_data_ || lines_.is_idle()) && !is_connected_ &&
+                                         options_.on_connection))) {
+    const auto revision = checker_.read_revision();
+    checked_at_ = Clock::now();
+    if (revision) awaited_ = *revision;
+    set_connected(revision && lines_.next() > awaited_);
+    return !is_due || !revision || is_connected_;
+  }
+  if (has_advanced && lines_.next() > awaited_) set_connected(true);
+  return true;
+}
+
 bool Watcher::handle_text(std::string_view text) {
-  alive();
-  if (lines_.feed(text)) return true;
+  const uint64_t before = lines_.next();
+  if (lines_.feed(text)) {
+    if (!lines_.end_reason().empty() && lines_.next() == before && options_.reconnects) return true;
+    const bool continues = keeps_up(before);
+    alive();
+    return continues;
+  }
   if (!lines_.error()) {
     result_ = WatchEnd{lines_.next() - 1, opened_};
     return false;
@@ -109,6 +157,19 @@ bool Watcher::handle_text(std::string_view text) {
 bool Watcher::handle_exchange(const Exchange& exchange, const Endpoint& server) {
   if (result_) return false;
   if (!lines_.end_reason().empty()) notes_ += "; " + server.url() + ": " + lines_.end_reason();
+  const bool is_last_hope = !shared_.cluster->has_succeeded() && opened_ >= connections_.size();
+  // Gives a wrong route or an old token file the timeout to change.
+  const auto may_change = [&] {
+    refused_since_ = refused_since_.value_or(Clock::now());
+    return shared_.cluster->has_succeeded() && Clock::now() < *refused_since_ + timeout_;
+  };
+  if (exchange.end == ExchangeEnd::kForeign && is_last_hope)
+    return stop({ErrorKind::kMalformedResponse, "malformed_response",
+                 server.url() + ": " + exchange.message});
+  if (exchange.end == ExchangeEnd::kOtherCluster && has_all_rules_ && !may_change()) {
+    const auto revision = checker_.read_revision();
+    if (!revision && revision.error().code == "wrong_cluster") return stop(revision.error());
+  }
   if (exchange.end != ExchangeEnd::kResponded) {
     notes_ += "; " + server.url() + ": " + exchange.message;
     return true;
@@ -118,7 +179,12 @@ bool Watcher::handle_exchange(const Exchange& exchange, const Endpoint& server) 
   notes_ += "; " + server.url() + ": " + refusal.error.message;
   const bool from_tls = server.tls;  // the next line may destroy `server`
   for (const Endpoint& host : refusal.redirects) connections_.find_or_add(host, from_tls);
-  if (refusal.retryable) return true;
+  if (refusal.retryable || (refusal.is_foreign && !is_last_hope)) return true;
+  if (awaits_credential(shared_, refusal.error) && may_change()) return true;
+  // An old server does not know the parameter.
+  if (refusal.error.code == "invalid" && heartbeat_.count() != 0 &&
+      std::exchange(can_ask_for_heartbeats_, false))
+    return true;
   return stop(std::move(refusal.error));
 }
 

@@ -11,6 +11,7 @@
 #include <kvstore/client/result.hpp>
 #include <kvstore/client/watch.hpp>
 
+#include "caller.hpp"
 #include "change_lines.hpp"
 #include "http.hpp"
 
@@ -19,11 +20,12 @@ namespace kvstore::client {
 class Watcher {
  public:
   // The options and the sink are borrowed.
-  Watcher(Transport transport, std::vector<Endpoint> servers, const SharedState& shared,
-          std::chrono::milliseconds timeout, const CallLimits& limits, const WatchOptions& options,
+  Watcher(const std::vector<Endpoint>& servers, const SharedState& shared,
+          const ClientOptions& client, const CallLimits& limits, const WatchOptions& options,
           const ChangeSink& sink);
 
-  Result<WatchEnd> run();
+  // `first` is a connection to the first server, or null.
+  Result<WatchEnd> run(std::shared_ptr<Connection> first);
 
  private:
   // These return true if the watch should continue.
@@ -33,16 +35,27 @@ class Watcher {
   Exchange connect(Connection& connection);
   std::string target() const;
   void alive();
+  bool keeps_up(uint64_t before);
+  void set_connected(bool is_connected);
 
+  const SharedState shared_;
+  Caller checker_;  // reads the cluster's revision
   ConnectionList connections_;
   const CallLimits limits_;
   const WatchOptions& options_;
   const std::chrono::milliseconds timeout_;
+  const bool has_all_rules_;
+  bool can_ask_for_heartbeats_;  // otherwise a short idle timeout keeps changing the server
+  std::chrono::milliseconds heartbeat_{0};  // 0: that of the server
 
   ChangeLines lines_;
   std::string server_;  // URL of the current server
   std::string notes_;   // failures since data was last received
   Deadline reconnect_deadline_;
+  Deadline checked_at_;  // the last progress, or the last comparison with the cluster
+  std::optional<Deadline> refused_since_;
+  uint64_t awaited_ = 0;  // the cluster's revision at that comparison
+  bool is_connected_ = true;
   uint64_t opened_ = 0;
   bool received_data_ = false;  // data was received on this connection
   std::optional<Result<WatchEnd>> result_;

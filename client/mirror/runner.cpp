@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 
 #include "backup/agent/metrics_server.hpp"
+#include "lib/setup_errors.hpp"
 #include "mirror/base_copy.hpp"
 #include "mirror/pairing.hpp"
 #include "mirror/pump.hpp"
@@ -65,7 +66,7 @@ class Runner {
       pause = {};
       if (error.code == "mirror_changed" || is_interrupted_) continue;
       monitor_.set_error(error.message);
-      if (is_permanent(error)) return error;
+      if (is_permanent(error) && !may_pass(error)) return error;
       monitor_.set_activity(error.message);
       lacks_space_ = error.code == "no_space";
       pause = lacks_space_ ? kNoSpacePause : kRetryPause;
@@ -103,6 +104,11 @@ class Runner {
     uint64_t version;
   };
 
+  bool may_pass(const Error& error) {
+    return has_reached_both_ && (is_foreign(error) || grace_.covers(error, options_.from.client) ||
+                                 grace_.covers(error, options_.to.client));
+  }
+
   bool begin_attempt(std::chrono::seconds pause) {
     std::unique_lock lock(mutex_);
     if (stopped_.wait_for(lock, pause, [this] { return is_stopped_; })) return false;
@@ -116,6 +122,7 @@ class Runner {
     if (!to) return to.error();
     client::Result<Side> from = Side::open(options_.from, cancel_);
     if (!from) return from.error();
+    has_reached_both_ = true;
     if (Failure failed = refresh_both(*to, *from)) return *failed;
     const client::Result<Pairing> pairing = pair_sides(*from, *to, options_);
     Error error = pairing ? act(*pairing) : pairing.error();
@@ -263,6 +270,8 @@ class Runner {
   RunOptions options_;
   Monitor& monitor_;
   bool needs_base_ = false;
+  client::TokenGrace grace_;
+  bool has_reached_both_ = false;
   bool lacks_space_ = false;
   std::optional<uint64_t> rivals_report_ms_;
 

@@ -21,6 +21,7 @@ client::Result<Side> Side::open(SideOptions options, const client::CancelToken& 
     if (side.options_.is_etcd || failed->code != "login_failed") return *failed;
     // A new target has no users until its first base brings them.
     side.options_.client.user = side.options_.client.password = "";
+    side.options_.client.password_file.clear();
     if (side.connect(cancel) || side.status_.auth_on) return *failed;
   }
   if (side.options_.is_etcd) return side;
@@ -60,9 +61,12 @@ Failure Side::refresh() {
   }
   Error error = status.error();
   if (error.http_status == 404 && error.code != "keyspace_not_found") {
-    return refusal(address() +
-                   " does not serve mirrors: --from and --to need the HTTP port of a current "
-                   "kvstore, by default 8081");
+    Error wrong =
+        refusal(address() +
+                " does not serve mirrors: --from and --to need the HTTP port of a current "
+                "kvstore, by default 8081");
+    if (error.code == "http_404") wrong.code = error.code;
+    return wrong;
   }
   if (error.code == "tls_required" && options_.is_etcd)
     error.message += ", or run this command on a member of etcd, with its loopback address";

@@ -5,6 +5,7 @@
 #include <mutex>
 
 #include "backup/agent/agent.hpp"
+#include "lib/setup_errors.hpp"
 
 namespace kvstore::backup {
 
@@ -42,6 +43,7 @@ class Monitor {
   std::mutex mutex_;
   const AgentLog& log_;
   std::optional<client::Error> fatal_error_;
+  client::TokenGrace grace_;
 };
 
 uint64_t unix_time_ms();

@@ -142,6 +142,8 @@ Recorder::Failure Recorder::watch(client::Client& watcher, client::Client& reade
   options.from_revision = position_ + 1;
   awaited_revision_ = 0;
   lock.unlock();
+  // Behind a load balancer, this read finds a node that has a leader.  The watch stays with it.
+  static_cast<void>(watcher.count(client::KeyRange::between("0", "0")));
   Failure failure;
   const auto end = watcher.watch(options, [&](const client::Change& change) {
     if (change.time_ms != 0) last_seen_ = {change.revision, change.revision, change.time_ms};

@@ -27,6 +27,7 @@
 #include <string_view>
 #include <vector>
 
+#include <kvstore/client/background.hpp>
 #include <kvstore/client/history.hpp>
 #include <kvstore/client/keyspace.hpp>
 #include <kvstore/client/limits.hpp>
@@ -126,8 +127,19 @@ class Client {
   // wait.  Returns kNotFound, code "lease_not_found", if the lease has ended when its turn comes.
   Result<LockContender> lock(const std::string& name, uint64_t lease, std::string_view value = {},
                              const std::function<void(const LockContender&)>& on_wait = {});
+  // Like lock(), but returns kConditionFailed, code "locked", and leaves the queue if it is taken.
+  // After any other error, revoke the lease.
+  Result<LockContender> try_lock(const std::string& name, uint64_t lease,
+                                 std::string_view value = {});
+  // Replaces the value of a held lock.  Returns kNotFound, code "lease_not_found", if it is lost.
+  Result<PutResult> proclaim(const LockContender& holder, std::string_view value);
   // Returns the holder of a lock, which is also the leader of an election.
   Result<LockState> lock_holder(const std::string& name);
+
+  // See <kvstore/client/background.hpp>.  limit_calls() applies only until these three return.
+  Result<HeldLease> hold_lease(std::chrono::milliseconds ttl);
+  Result<HeldLock> hold_lock(const std::string& name, const LockOptions& options = {});
+  Result<View> view(const std::string& prefix);
 
   // Runs a transaction atomically.  A failed comparison is not an error: `succeeded` is false and
   // the results come from else_ops.
@@ -236,12 +248,15 @@ class Client {
 
  private:
   Result<ListPage> read_page(std::string query, const std::string& cursor);
+  // With ClientOptions::all_rules, reads a value that was too large for its page or stream.
+  Result<bool> fetch_value(Item* item, uint64_t revision);
   Result<AddResult> admit(std::string_view document);
   Result<CompactResult> discard_history(const char* path, uint64_t revision);
   Result<std::string> request_json(const std::string& method, const std::string& target,
                                    std::string_view document);
 
   friend class AsyncClient;
+  friend class HeldLease;
   class Impl;
   // `shared` is common to the clients of a pool.
   static Result<Client> create(const ClientOptions& options, const SharedState& shared);

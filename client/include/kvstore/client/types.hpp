@@ -9,6 +9,8 @@
 #include <string_view>
 #include <vector>
 
+struct ssl_ctx_st;
+
 namespace kvstore::client {
 
 struct Transport;
@@ -23,8 +25,13 @@ struct TlsOptions {
   std::string key_file{};   // its private key, unencrypted
   std::string crl_file{};   // one revocation list for each CA; empty: none
   bool awaits_crl = false;  // crl_file does not exist yet, and applies as soon as it does
+  // Gets OpenSSL's SSL_CTX after the files were read, for example to add certificates from memory.
+  // If it is set, the CAs of the system are not trusted by default.  Return false for an error.
+  std::function<bool(ssl_ctx_st* context)> configure{};
 
-  bool empty() const { return ca_file.empty() && cert_file.empty() && crl_file.empty(); }
+  bool empty() const {
+    return ca_file.empty() && cert_file.empty() && crl_file.empty() && !configure;
+  }
 };
 
 // A session token or a service key.
@@ -75,6 +82,12 @@ struct ClientOptions {
   std::string zone{};  // where this client runs, for kNearest; empty: unknown
   // If true, a call keeps trying until its timeout even if no server accepts a connection.
   bool wait_for_server = false;
+  // These replace `token` and `password`.  The client follows their changes.
+  std::string token_file{}, password_file{};
+  // Turns on the rules of the other languages' libraries that would change the behaviour of
+  // existing programs.  New programs should set it.  See "Differences in C++" in
+  // docs/client-rules.md.
+  bool all_rules = false;
 };
 
 // Response metadata.

@@ -34,6 +34,11 @@ struct WatchOptions {
   // If false, the watch fails with kUnreachable and the code "disconnected" when a connection that
   // has delivered data ends.
   bool reconnects = true;
+  // Asks for heartbeats at a third of ClientOptions::timeout, and so leaves a frozen or cut-off
+  // server after that timeout.  ClientOptions::all_rules implies it.
+  bool fails_over_early = false;
+  // Gets false when the watch loses the cluster, and true whenever it is known to follow it.
+  std::function<void(bool is_connected)> on_connection{};
 };
 
 enum class ChangeKind { kPut, kDelete };

@@ -1,0 +1,77 @@
+// Client calls for leases.
+#include "client_impl.hpp"
+#include "codec.hpp"
+
+namespace kvstore::client {
+namespace {
+
+std::string lease_target(uint64_t id) {
+  return kApi + "/leases/" + std::to_string(id);
+}
+
+// A lease could expire during a long wait.
+Call lease_call(Call call, bool may_repeat) {
+  call.may_repeat = call.is_cheap = call.is_urgent = may_repeat;
+  return call;
+}
+
+Result<Lease> lease_result(const Response& response) {
+  auto lease = parse_lease(response.http.body);
+  if (!lease) return malformed(response, "lease");
+  lease->info = response.info;
+  return std::move(*lease);
+}
+
+}  // namespace
+
+Result<Lease> Client::grant_lease(std::chrono::milliseconds ttl, uint64_t id) {
+  Json document = {{"ttl", std::to_string(ttl.count()) + "ms"}};
+  if (id != 0) document["id"] = id;
+  auto response = impl_->run_json(
+      lease_call(write_call("POST", kApi + "/leases"), impl_->has_all_rules() && id == 0),
+      document);
+  if (!response) return response.error();
+  return lease_result(*response);
+}
+
+Result<Lease> Client::keep_alive(uint64_t id) {
+  auto response = impl_->run(lease_call(read_call(lease_target(id) + "/keepalive", "POST"), true));
+  if (!response) return response.error();
+  return lease_result(*response);
+}
+
+Result<Lease> Client::get_lease(uint64_t id) {
+  Call call = read_call(lease_target(id));
+  call.is_cheap = true;
+  auto response = impl_->run(call);
+  if (!response) return response.error();
+  return lease_result(*response);
+}
+
+Result<RevokeResult> Client::revoke_lease(uint64_t id) {
+  auto response =
+      impl_->run(lease_call(write_call("DELETE", lease_target(id)), impl_->has_all_rules()));
+  if (!response) return response.error();
+  const auto document = parse_object(response->http.body);
+  if (!document) return malformed(*response, "lease revoke result");
+  return RevokeResult{get_number(*document, "deleted"), response->info};
+}
+
+Result<LeaseList> Client::list_leases() {
+  LeaseList list;
+  while (true) {
+    const uint64_t after = list.leases.empty() ? 0 : list.leases.back().id;
+    auto response = impl_->run(read_call(kApi + "/leases?after=" + std::to_string(after)));
+    if (!response) return response.error();
+    auto page = parse_leases(response->http.body);
+    if (!page) return malformed(*response, "list of leases");
+    list.info = response->info;
+    for (Lease& lease : page->leases) {
+      if (lease.id <= after) return malformed(*response, "sorted list of leases");
+      list.leases.push_back(std::move(lease));
+    }
+    if (!page->more || page->leases.empty()) return list;
+  }
+}
+
+}  // namespace kvstore::client
