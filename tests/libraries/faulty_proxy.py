@@ -24,6 +24,8 @@ class Proxies(contextlib.ExitStack):
         self.faults = []  # (text in the request, kind, bytes); each is used once
         self.requests = []  # (node, request line and header)
         self.chance, self.broken = 0, 0  # of a lost response; the number of those
+        self.delay = 0  # of each request, in seconds
+        self.connections_max, self._links = 0, set()
         self._mutex = threading.Lock()
         self._relays = {node.name: self.enter_context(Relay(node.http_port, functools.partial(self._serve, node)))
                         for node in nodes}
@@ -32,6 +34,13 @@ class Proxies(contextlib.ExitStack):
     def refuse(self, node):
         self._relays[node.name].refuse()
 
+    def opened(self):
+        return sum(len(relay.accepted) for relay in self._relays.values())
+
+    def heal(self):
+        with self._mutex:
+            self.faults.clear()
+
     def _serve(self, node, link):
         fault = []
 
@@ -39,8 +48,14 @@ class Proxies(contextlib.ExitStack):
             for data in pieces:
                 if request := REQUEST.match(data):
                     fault[:] = self._fault_for(node, request[0].decode())
+                    time.sleep(self.delay)
                 yield data
-        link.forward(requests, functools.partial(_responses, fault))
+        self._links.add(link)
+        self.connections_max = max(self.connections_max, len(self._links))
+        try:
+            link.forward(requests, functools.partial(_responses, fault))
+        finally:
+            self._links.remove(link)
 
     def _fault_for(self, node, request):
         with self._mutex:

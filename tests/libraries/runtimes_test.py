@@ -93,6 +93,50 @@ with kv.lock("job") as lock:
 """)
 
 
+def test_python_closes_one_watch():
+    check("python", """
+import threading
+kv = kvstore.Client(timeout=1000)
+closed, other = kv.open_watch("a"), kv.open_watch("a")
+kv.put("a", "1")
+for change in closed:
+    threading.Timer(0.2, closed.close).start()
+assert next(other) == change
+""")
+
+
+def test_python_limits_one_call():
+    check("python", """
+import pytest, socket
+with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(kvstore.UnavailableError, match="within 0.2 s"):
+    kvstore.Client("%s:%d" % silent.getsockname(), timeout=1000).put("a", "", timeout=0.2)
+""")
+
+
+def test_python_keeps_plain_objects():
+    check("python", """
+import dataclasses, pickle
+kv = pickle.loads(pickle.dumps(kv))
+item, _ = kv.put("a", ""), kv.put("b", "")
+assert dataclasses.asdict(kv.get("a")) == dataclasses.asdict(pickle.loads(pickle.dumps(item)))
+""")
+
+
+def test_python_passes_on_an_interrupt_in_the_parser():
+    check("python", """
+import pytest, sys
+def interrupt(frame, *_):
+    if frame.f_code.co_name == "_result" or frame.f_back.f_code.co_name == "_parse_part":
+        raise KeyboardInterrupt
+try:
+    raise KeyError
+except KeyError:
+    with pytest.raises(KeyboardInterrupt):
+        sys.settrace(interrupt)
+        kv.get("a")
+""")
+
+
 def test_python_helps_a_beginner():
     check("python", """
 import pydoc, pytest
@@ -110,6 +154,23 @@ for (const size of [10, 20_000, 3e6]) {
   await kv.put("a", new Uint8Array(size));
   for await (const piece of kv.download("a")) break;
 }
+""")
+
+
+def test_node_destroys_a_stream_that_waits():
+    check("javascript", """
+import { Readable } from "node:stream";
+await kv.put("a", "");
+for (const items of [kv.watch("a", { fromRevision: 2 }), kv.observe("job")]) {
+  const stream = Readable.from(items).on("data", () => setTimeout(() => stream.destroy(), 200));
+}
+""")
+
+
+def test_node_uploads_what_it_downloads():
+    check("javascript", """
+await kv.put("a", "x");
+await Promise.all(Array.from({ length: 300 }, (_, i) => kv.upload(`b${i}`, { size: 1, stream: () => kv.download("a") })));
 """)
 
 

@@ -1,6 +1,7 @@
 """Goal: all libraries follow docs/client-rules.md.
 
-Method: runs scenarios.toml on real servers behind faulty proxies.  KVS_SCENARIO selects one.
+Method: runs scenarios.toml on real servers behind faulty proxies, with a list of their addresses and
+with that of a load balancer.  KVS_SCENARIO selects scenarios.
 """
 import contextlib
 import os
@@ -9,45 +10,66 @@ import re
 import signal
 import subprocess
 import tomllib
+import traceback
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from faulty_proxy import Proxies
 from harness import BUILD, OVERHEAD, TIMEOUT, Cluster, equal, wait_for
-from languages import Driver
+from languages import Driver, driver_command
+from network import Peers, balancer
 
-from cluster.security.accounts import secured
+from cluster.security.accounts import ok, secured
 
 
 class Scenario(contextlib.ExitStack):
     """Each method step_NAME runs the steps whose first member is NAME."""
 
-    def run(self, language, steps, nodes=1, servers=3, environment=(), background=False):
-        if background and language == "cpp":
-            return
-        settings = {"raft.election_timeout_ms": 3000 * OVERHEAD}
-        cluster = secured(nodes, settings) if "USER" in environment else Cluster(nodes, settings=settings)
-        for node in cluster.nodes if "ZONE" in environment else ():
-            node.settings["zone"] = node.name
-        self.cluster = self.enter_context(cluster)
+    def run(self, language, is_balanced, steps, nodes=1, servers=3, environment=(), timeout=9):
+        self.is_balanced, self.key = is_balanced, None
+        self.start_cluster(nodes, environment, {kind for kind, *_ in steps})
         self.proxies = self.enter_context(Proxies(self.cluster.nodes))
-        # A single node has two addresses, because the C++ library divides its timeout among them.
-        urls = self.proxies.urls[:servers] * (2 if nodes == 1 else 1)
-        urls[0] = urls[0].replace("127.0.0.1", "localhost")
+        if is_balanced:
+            urls = [self.enter_context(balancer(self.cluster.dir, self.proxies.urls))]
+        else:
+            urls = self.proxies.urls[:servers] * (2 if nodes == 1 else 1)
+            urls[0] = urls[0].replace("127.0.0.1", "localhost")
+        variables = {name: self.cluster.dir / value if name.endswith("_FILE") else value
+                     for name, value in dict(environment).items()}
         self.connect = lambda: self.enter_context(
-            Driver(language, 9 * OVERHEAD, SERVER=",".join(urls), **dict(environment)))
-        self.driver, self.programs = self.connect(), {}
-        for step in steps:
-            print(" ", step, flush=True)
+            Driver(language, timeout * OVERHEAD, SERVER=",".join(urls), **variables))
+        self.driver, self.programs = None, {}
+        for number, step in enumerate(steps, 1):
             (kind, subject), *rest = step.items()
-            getattr(self, f"step_{kind}")(subject, **dict(rest))
+            try:
+                getattr(self, f"step_{kind}")(subject, **dict(rest))
+            except Exception as error:
+                error.add_note(f"in step {number}: {step}")
+                raise
         assert not 0 < len(self.proxies.faults) < 100, f"unused faults: {self.proxies.faults}"
 
-    def step_call(self, call, returns=None, fails=None, **arguments):
-        self.step_start(call, **arguments)
-        self.step_finish(True, returns, fails)
+    def start_cluster(self, nodes, environment, kinds):
+        settings = {} if kinds & {"cut_off", "freeze"} else {"raft.election_timeout_ms": 3000 * OVERHEAD}
+        has_users = "USER" in environment or "TOKEN_FILE" in environment
+        cluster = secured(nodes, settings) if has_users else Cluster(nodes, settings=settings)
+        for node in cluster.nodes if "ZONE" in environment else ():
+            node.settings["zone"] = node.name
+        self.peers = self.enter_context(Peers(cluster)) if "cut_off" in kinds else None
+        self.cluster = self.enter_context(cluster)
+
+    def node_of(self, text):
+        """Returns the node that got the latest request with this text."""
+        name = [node for node, request in self.proxies.requests if text in request][-1]
+        return next(node for node in self.cluster.nodes if node.name == name)
+
+    def step_call(self, call, returns=None, fails=None, tries=1, **arguments):
+        for left in reversed(range(tries)):
+            self.step_start(call, **arguments)
+            with contextlib.suppress(AssertionError if left else ()):
+                return self.step_finish(True, returns, fails)
 
     def step_start(self, call, client=None, **arguments):
-        if client == "new":
+        if client == "new" or not self.driver:
             self.driver = self.connect()
         self.driver.start(call, **arguments)
 
@@ -69,7 +91,41 @@ class Scenario(contextlib.ExitStack):
     def step_fault(self, kind, on, bytes=0, times=1):
         self.proxies.faults += [(on, kind, bytes)] * times
 
+    def step_heal(self, _):
+        self.proxies.heal()
+        for node in self.cluster.nodes:
+            node.resume()
+
+    def step_delay(self, seconds):
+        self.proxies.delay = seconds * OVERHEAD
+
+    def step_freeze(self, text):
+        self.node_of(text).pause()
+        if self.cluster.running():
+            self.cluster.leader()
+
+    def step_cut_off(self, text):
+        node = self.peers.cut_off = self.node_of(text)
+        wait_for("the cut", lambda: not node.is_ready())
+        self.cluster.leader()
+
+    def step_connections(self, limit):
+        assert self.proxies.connections_max <= limit, self.proxies.connections_max
+
+    def step_opened(self, limit):
+        assert self.proxies.opened() <= limit, self.proxies.opened()
+
+    def step_write(self, name, text):
+        (self.cluster.dir / name).write_text(text)
+
+    def step_rotate(self, name):
+        old, self.key = self.key, ok(self.cluster[0], "POST", "/auth/keys", {"user": "app"})
+        self.step_write(name, self.key["key"])
+        if old:
+            ok(self.cluster[0], "DELETE", f"/auth/keys/{old['id']}")
+
     def step_await(self, text, times=1, at=None):
+        at = None if self.is_balanced else at  # the balancer chooses
         wait_for(f"the request {text}", lambda: times <= sum(
             text in request and at in (None, node) for node, request in self.proxies.requests))
 
@@ -78,7 +134,8 @@ class Scenario(contextlib.ExitStack):
         response = self.cluster.leader().http(method, "/api/v1" + path, body or bytes(zeros) or None)
         assert response[0] == status, response
         for node in self.cluster.running():
-            node.http("GET", "/readyz?sync")
+            if not self.peers or node is not self.peers.cut_off:
+                node.http("GET", "/readyz?sync")
 
     def step_kill(self, _):
         self.proxies.refuse(leader := self.cluster.leader())
@@ -96,16 +153,27 @@ class Scenario(contextlib.ExitStack):
         self.programs[name].process.send_signal(signal.SIGINT)
 
 
-def run_all(language):
+def run_all(language, is_balanced=False):
+    def fails(name):
+        try:
+            with Scenario() as scenario:
+                scenario.run(language, is_balanced, **scenarios[name])
+        except Exception:
+            print(f"{name} failed: {traceback.format_exc()}", flush=True)
+            return name
+
     scenarios = tomllib.loads(Path(__file__).with_name("scenarios.toml").read_text())
-    for name in os.environ.get("KVS_SCENARIO", "").split() or scenarios:
-        print(name, flush=True)
-        with Scenario() as scenario:
-            scenario.run(language, **scenarios[name])
+    driver_command(language)
+    with ThreadPoolExecutor(3) as pool:  # they mostly wait
+        equal([*filter(None, pool.map(fails, os.environ.get("KVS_SCENARIO", "").split() or scenarios))], [])
 
 
 def test_python():
     run_all("python")
+
+
+def test_asyncio():
+    run_all("asyncio")
 
 
 def test_go():
@@ -118,3 +186,19 @@ def test_typescript():
 
 def test_cpp():
     run_all("cpp")
+
+
+def test_balanced_python():
+    run_all("python", is_balanced=True)
+
+
+def test_balanced_go():
+    run_all("go", is_balanced=True)
+
+
+def test_balanced_typescript():
+    run_all("typescript", is_balanced=True)
+
+
+def test_balanced_cpp():
+    run_all("cpp", is_balanced=True)

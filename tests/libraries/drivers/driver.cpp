@@ -2,10 +2,12 @@
 #include <filesystem>
 #include <fstream>
 #include <iostream>
+#include <random>
+#include <set>
 #include <sstream>
 #include <thread>
 
-#include <kvstore/client/client.hpp>
+#include <kvstore/client/async.hpp>
 
 #include <nlohmann/json.hpp>
 
@@ -21,11 +23,30 @@ T must(kv::Result<T> result) {
   return std::move(*result);
 }
 
+bool is_unavailable(const kv::Error& error) {
+  return (error.kind == kv::ErrorKind::kUnreachable || error.kind == kv::ErrorKind::kNoLeader) &&
+         error.code != "wrong_cluster";
+}
+
 template <typename Call>
 auto until_known(Call call) {
-  while (true) {
-    auto result = call();
-    if (result || result.error().kind != kv::ErrorKind::kUnknownOutcome) return result;
+  for (kv::RequestId request;;) {
+    auto result = call(request);
+    if (result || result.error().kind == kv::ErrorKind::kConditionFailed) return result;
+    request = result.error().request;
+    if (result.error().kind != kv::ErrorKind::kUnknownOutcome && !is_unavailable(result.error()))
+      throw kv::Error(result.error());
+  }
+}
+
+void tally(kv::Client& client, const std::string& key) {
+  must(until_known([&](const auto& id) { return client.put(key + "/puts", "x", {}, {}, id); }));
+  for (;; std::this_thread::sleep_for(1ms * (std::random_device()() % 200))) {
+    const kv::Item old = must(until_known([&](const auto&) { return client.get(key); })).item;
+    const std::string value = std::to_string(std::stoi(old.value) + 1);
+    if (until_known(
+            [&](const auto& id) { return client.put(key, value, {old.mod_revision}, {}, id); }))
+      return;
   }
 }
 
@@ -37,13 +58,13 @@ std::string variable(const std::string& name) {
 std::string code_of(const kv::Error& error) {
   if (error.kind == kv::ErrorKind::kUnknownOutcome) return "unknown_outcome";
   if (error.kind == kv::ErrorKind::kUnauthenticated) return "unauthenticated";
-  return error.code == "unreachable" ? "unavailable" : error.code;
+  return is_unavailable(error) ? "unavailable" : error.code;
 }
 
 struct Step {
   std::string call, key, value;
-  uint64_t revision = 0, count = 0;
-  NLOHMANN_DEFINE_TYPE_INTRUSIVE(Step, call, key, value, revision, count)
+  uint64_t revision = 0, count = 0, ttl = 0;
+  NLOHMANN_DEFINE_TYPE_INTRUSIVE(Step, call, key, value, revision, count, ttl)
 };
 
 class Driver {
@@ -51,7 +72,18 @@ class Driver {
   explicit Driver(const kv::ClientOptions& options)
       : options_(options), client_(must(kv::Client::create(options))) {}
 
+  json outcome(const Step& s) {
+    try {
+      return {{"returns", run(s)}};
+    } catch (const kv::Error& error) {
+      unknown_ = error.request;
+      return {{"fails", code_of(error)}, {"message", error.message}};
+    }
+  }
+
+ private:
   json run(const Step& s) {
+    if (s.call == "repeat") return must(client_.put(s.key, s.value, {}, {}, unknown_)).revision;
     if (s.call == "put") return must(client_.put(s.key, s.value)).revision;
     if (s.call == "swap") {
       const auto condition = s.revision != 0 ? kv::Condition{s.revision} : kv::Condition{{}, true};
@@ -83,6 +115,9 @@ class Driver {
       };
       return must(client_.put(s.key, {std::filesystem::file_size(s.value), read})).revision;
     }
+    if (s.call == "burst") return burst(s);
+    if (s.call == "get_within") return get_within(s);
+    if (s.call == "tally") return in_parallel(s.count, [&](kv::Client& own) { tally(own, s.key); });
     if (s.call != "increment") return run_read(s);
     return in_parallel(s.count, [&](kv::Client& own) {
       must(own.update(s.key, [](const auto& item) {
@@ -91,7 +126,27 @@ class Driver {
     });
   }
 
- private:
+  size_t burst(const Step& s) const {
+    auto pool = must(kv::AsyncClient::create({options_, 64, s.count}));
+    std::vector<std::future<kv::Result<kv::PutResult>>> puts(s.count);
+    for (size_t i = 0; i < s.count; i++) puts[i] = pool.put(s.key + std::to_string(i), "x");
+    std::set<uint64_t> revisions;
+    for (auto& put : puts) revisions.insert(must(put.get()).revision);
+    return revisions.size();
+  }
+
+  bool get_within(const Step& s) {
+    const kv::CancelToken token;
+    const std::jthread timer([&] {
+      std::this_thread::sleep_for(1ms * s.count);
+      token.cancel();
+    });
+    client_.limit_calls({{}, token});
+    const auto got = client_.get(s.key);
+    client_.limit_calls({});
+    return got || got.error().code != "not_found";
+  }
+
   json run_read(const Step& s) {
     json lines = json::array();
     const auto add = [&](const kv::Change& change) {
@@ -115,8 +170,27 @@ class Driver {
       kv::WatchOptions watch;
       watch.prefix = s.key;
       watch.from_revision = s.revision;
-      watch.idle_timeout = options_.timeout;
+      watch.with_origin = true;
       must(client_.watch(watch, add));
+    } else if (s.call == "watch_own_put") {
+      kv::WatchOptions watch;
+      watch.from_revision = must(client_.count(range(s.key))).info.revision + 1;
+      must(client_.put(s.key, s.value));
+      must(client_.watch(watch, [&](const kv::Change& change) { return !add(change); }));
+      return lines.at(0);
+    } else if (s.call == "revisions") {
+      lines.push_back(std::to_string(must(client_.get(s.key)).info.revision));
+      for (const auto& keys : {range(s.key), kv::KeyRange::of_key(s.value), range(s.value)})
+        lines.push_back(std::to_string(must(client_.list_page(keys)).info.revision));
+    } else if (s.call == "view") {
+      if (!view_) view_ = std::make_unique<kv::View>(must(client_.view(s.key)));
+      kv::ViewState state;
+      while (!state.items.contains(s.value)) state = must(view_->snapshot(state.revision, 1h));
+      for (const auto& [key, item] : state.items) lines.push_back(key + "=" + item.value);
+    } else if (s.call == "await_view") {
+      while (view_->disconnected_for().has_value() == (s.value == "connected"))
+        std::this_thread::sleep_for(10ms);
+      return true;
     } else if (s.call == "download") {
       std::ofstream file(s.value);
       must(client_.get(s.key, {}, [&](uint64_t offset, std::string_view bytes) {
@@ -130,14 +204,29 @@ class Driver {
 
   json run_lock(const Step& s) {
     if (s.call == "lock") {
-      lease_ = must(client_.grant_lease(1h)).id;
-      held_ = must(client_.lock(s.key, lease_, s.value));
-      return held_.fencing_token;
+      lock_ = std::make_unique<kv::HeldLock>(must(client_.hold_lock(s.key, {s.value, 1s * s.ttl})));
+      return lock_->holder.fencing_token;
     }
-    if (s.call == "unlock") return client_.revoke_lease(lease_).ok();
+    if (s.call == "try_lock") {
+      auto taken = client_.hold_lock(s.key, {.waits = false});
+      return (taken || taken.error().code != "locked") && must(must(std::move(taken)).release());
+    }
+    if (s.call == "unlock") return must(lock_->release());
+    if (s.call == "wait_lost") return lock_->wait_lost(1h) && !lock_->is_held();
+    if (s.call == "proclaim") return must(client_.proclaim(lock_->holder, s.value)).revision != 0;
+    if (s.call == "put_lock_key") return must(client_.put(lock_->holder.key, s.value)).revision;
     if (s.call == "guarded_put") {
-      const auto guard = kv::Compare::mod_revision(held_.key, held_.fencing_token);
-      return must(client_.txn({{guard}, {kv::Operation::put(s.key, s.value)}, {}})).succeeded;
+      return must(client_.txn({lock_->holder.guard(), {kv::Operation::put(s.key, s.value)}, {}}))
+          .succeeded;
+    }
+    if (s.call == "close_waiter") {
+      const kv::CancelToken token;
+      auto pool = must(kv::AsyncClient::create({options_}));
+      auto waiter = pool.submit([&](kv::Client& own) { return own.hold_lock(s.key, {.ttl = 1h}); },
+                                {{}, token});
+      while (must(client_.count(range(s.key))).count < 2) std::this_thread::sleep_for(10ms);
+      token.cancel();
+      return !waiter.get();
     }
     if (s.call == "leader") {
       const auto holder = must(client_.lock_holder(s.key)).holder;
@@ -145,13 +234,14 @@ class Driver {
     }
     if (s.call != "contend") throw std::invalid_argument(s.call);
     return in_parallel(s.count, [&](kv::Client& own) {
-      const uint64_t lease = must(until_known([&] { return own.grant_lease(1h); })).id;
-      const uint64_t token = must(own.lock(s.key, lease)).fencing_token;
+      must(until_known([&](const auto&) { return own.count(range(s.key)); }));
+      kv::HeldLock turn = must(own.hold_lock(s.key));
+      const uint64_t token = turn.holder.fencing_token;
       std::ofstream(s.value, std::ios::app) << token << '\n';
       std::this_thread::sleep_for(5ms);
       std::ofstream(s.value, std::ios::app) << token << '\n';
-      const auto revoked = until_known([&] { return own.revoke_lease(lease); });
-      if (!revoked && revoked.error().code != "lease_not_found") must(revoked);
+      if (!must(until_known([&](const auto&) { return turn.release(); })))
+        throw std::runtime_error("the lock was lost");
     });
   }
 
@@ -161,13 +251,13 @@ class Driver {
 
   std::vector<kv::Item> list(const std::string& prefix) {
     std::vector<kv::Item> items;
-    kv::ListPage page;
-    do {
-      kv::ReadOptions read;
-      read.revision = page.info.revision;
-      page = must(client_.list_page(range(prefix), read, page.cursor));
-      items.insert(items.end(), page.items.begin(), page.items.end());
-    } while (!page.cursor.empty());
+    kv::ListOptions options;
+    options.prefix = prefix;
+    options.limit = 0;
+    must(client_.list(options, [&](const kv::Item& item) {
+      items.push_back(item);
+      return true;
+    }));
     return items;
   }
 
@@ -188,8 +278,9 @@ class Driver {
 
   const kv::ClientOptions options_;
   kv::Client client_;
-  uint64_t lease_ = 0;
-  kv::LockContender held_;
+  kv::RequestId unknown_;
+  std::unique_ptr<kv::HeldLock> lock_;
+  std::unique_ptr<kv::View> view_;
 };
 
 }  // namespace
@@ -204,14 +295,12 @@ int main(int, char** arguments) {
   options.keyspace = variable("KEYSPACE");
   options.user = variable("USER");
   options.password = variable("PASSWORD");
+  options.password_file = variable("PASSWORD_FILE");
+  options.token_file = variable("TOKEN_FILE");
+  options.all_rules = true;
   options.zone = variable("ZONE");
   if (!options.zone.empty()) options.read_from = kv::ReadFrom::kNearest;
   Driver driver(options);
-  for (std::string line; std::getline(std::cin, line); std::cout << '\n' << std::flush) {
-    try {
-      std::cout << json{{"returns", driver.run(json::parse(line))}};
-    } catch (const kv::Error& error) {
-      std::cout << json{{"fails", code_of(error)}, {"message", error.message}};
-    }
-  }
+  for (std::string line; std::getline(std::cin, line); std::cout << '\n' << std::flush)
+    std::cout << driver.outcome(json::parse(line));
 }

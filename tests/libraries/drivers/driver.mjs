@@ -9,7 +9,7 @@ import { Client, key as keyNamed, KvstoreError, op, UnauthenticatedError } from 
 
 const kv = new Client({ timeoutMs: process.argv[2] * 1000, readNearest: "KVSTORE_ZONE" in process.env });
 const show = (item) => `${item.key}=${item.text}`;
-let lock, idempotencyKey;
+let lock, view, idempotencyKey;
 
 function showChange({ revision, key, item, time, user = "" }) {
   assert(time.getFullYear() > 2000);
@@ -26,6 +26,26 @@ async function inParallel(count, work) {
   await Promise.all(Array.from({ length: 16 }, async () => {
     for (let i = 0; i < count; i++) await work();
   }));
+}
+
+async function untilKnown(call) {
+  for (let key; ;) {
+    try {
+      return await call(key);
+    } catch (error) {
+      if (error.code === "precondition_failed") return undefined;
+      if (error.code !== "unavailable" && error.code !== "unknown_outcome") throw error;
+      key = error.idempotencyKey;
+    }
+  }
+}
+
+async function tally(key) {
+  await untilKnown((idempotencyKey) => kv.put(`${key}/puts`, "x", { idempotencyKey }));
+  for (; ; await setTimeout(Math.random() * 200)) {
+    const old = await untilKnown(() => kv.get(key)), ifRevision = old.modRevision;
+    if (await untilKnown((idempotencyKey) => kv.put(key, { json: old.json() + 1 }, { ifRevision, idempotencyKey }))) return;
+  }
 }
 
 const calls = {
@@ -48,16 +68,39 @@ const calls = {
   watch: ({ key, revision, count }) =>
     collect(kv.watch({ prefix: key }, { fromRevision: revision || undefined }), showChange, count),
   async view({ key, value }) {
-    const view = await kv.view(key);
+    view ??= await kv.view(key);
     for await (const items of view.updates()) if (items.has(value)) return [...items.values()].map(show).sort();
+  },
+  async await_view({ value }) {
+    while ((view.disconnectedForMs === undefined) !== (value === "connected")) await setTimeout(10);
+  },
+  revisions: async ({ key, value }) => [(await kv.get(key)).storeRevision, (await kv.list(key).next()).value.storeRevision,
+    (await kv.snapshot(value)).revision, (await kv.snapshot({ prefix: value })).revision].map(String),
+  async watch_own_put({ key, value }) {
+    const changes = await kv.openWatch(key);
+    await kv.put(key, value);
+    return (await collect(changes, showChange, 1))[0];
   },
   upload: async ({ key, value }) =>
     (await kv.upload(key, { size: statSync(value).size, stream: () => createReadStream(value) })).modRevision,
   download: ({ key, value }) => writeFile(value, kv.download(key)),
   lock: async ({ key, value, ttl }) => (lock = await kv.campaign(key, value, { ttlMs: ttl * 1000 })).fencingToken,
   guarded_put: async ({ key, value }) => (await kv.txn({ if: [lock.guard], then: [op.put(key, value)] })).succeeded,
+  put_lock_key: async ({ value }) => (await kv.put(lock.key, value)).modRevision,
+  get_within: ({ key, count }) => kv.get(key, { signal: AbortSignal.timeout(count) }).then(Boolean, String),
+  burst: async ({ key, count }) =>
+    new Set(await Promise.all(Array.from({ length: count }, async (_, i) => (await kv.put(key + i, "x")).modRevision))).size,
+  async close_waiter({ key }) {
+    const other = new Client(), ended = assert.rejects(other.lock(key, { ttlMs: 600_000 }));
+    while (await kv.count(key) < 2) await setTimeout(10);
+    other.close();
+    await ended;
+  },
   wait_lost: () => lock.waitLost().then(() => !lock.held),
-  unlock: () => lock.release(),
+  unlock: () => lock.release().then(() => !lock.lost),
+  try_lock: async ({ key }) => (await kv.tryLock(key))?.release() ?? false,
+  proclaim: ({ value }) => lock.proclaim(value),
+  tally: ({ key, count }) => inParallel(count, () => tally(key)),
   leader: async ({ key }) => (await kv.leader(key))?.text ?? false,
   increment: ({ key, count }) => inParallel(count, () => kv.update(key, (item) => ({ json: (item?.json() ?? 0) + 1 }))),
   contend: ({ key, value, count }) => inParallel(count, async () => {
@@ -66,6 +109,7 @@ const calls = {
     await setTimeout(5);
     appendFileSync(value, `${turn.fencingToken}\n`);
     await turn.release();
+    assert(!turn.lost);
   }),
 };
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
@@ -29,6 +30,7 @@ var (
 	kv  = must(kvstore.New(kvstore.Config{
 		Timeout: must(time.ParseDuration(os.Args[1] + "s")), ReadNearest: os.Getenv("KVSTORE_ZONE") != ""}))
 	lock    *kvstore.Lock
+	view    *kvstore.View
 	unknown string
 )
 
@@ -85,6 +87,40 @@ func increment(item kvstore.Item) ([]byte, error) {
 	return fmt.Append(nil, number+1), nil
 }
 
+func untilKnown(call func(kvstore.WriteOption) (kvstore.Item, error)) kvstore.Item {
+	for key := ""; ; {
+		item, err := call(kvstore.IdempotencyKey(key))
+		if errors.Is(err, kvstore.ErrConditionFailed) {
+			return item
+		} else if !errors.Is(err, kvstore.ErrUnavailable) && !errors.Is(err, kvstore.ErrUnknownOutcome) {
+			return must(item, err)
+		}
+		key = err.(*kvstore.Error).IdempotencyKey
+	}
+}
+
+func tally(key string) {
+	untilKnown(func(id kvstore.WriteOption) (kvstore.Item, error) { return kv.Put(ctx, key+"/puts", []byte("x"), id) })
+	for ; ; time.Sleep(rand.N(200 * time.Millisecond)) {
+		old := untilKnown(func(kvstore.WriteOption) (kvstore.Item, error) { return kv.Get(ctx, key) })
+		if untilKnown(func(id kvstore.WriteOption) (kvstore.Item, error) {
+			return kv.Put(ctx, key, must(increment(old)), kvstore.IfRevision(old.ModRevision), id)
+		}).Exists() {
+			return
+		}
+	}
+}
+
+func revisions(keys ...string) (texts []string) {
+	for _, key := range keys {
+		var ofGet, ofList int64
+		valueOrFalse(kv.Get(ctx, key, kvstore.StoreRevision(&ofGet)))
+		collect(kv.List(ctx, key, kvstore.StoreRevision(&ofList)), show, 0)
+		texts = append(texts, fmt.Sprint(ofGet), fmt.Sprint(ofList))
+	}
+	return texts
+}
+
 func onKeys(s step, key string, value []byte) any {
 	switch s.Call {
 	case "get":
@@ -128,6 +164,24 @@ func onKeys(s step, key string, value []byte) any {
 		return must(kv.Upload(ctx, key, must(os.Open(s.Value)), must(os.Stat(s.Value)).Size())).ModRevision
 	case "download":
 		return must(kv.Download(ctx, key, must(os.Create(s.Value))))
+	case "get_within":
+		limited, cancel := context.WithCancel(ctx) // the library cannot see this deadline
+		time.AfterFunc(time.Duration(s.Count)*time.Millisecond, cancel)
+		_, err := kv.Get(limited, key)
+		return !errors.Is(err, kvstore.ErrNotFound)
+	case "burst":
+		revisions, distinct := make(chan int64), map[int64]bool{}
+		for i := range s.Count {
+			go func() { revisions <- must(kv.Put(ctx, fmt.Sprint(key, i), []byte("x"))).ModRevision }()
+		}
+		for range s.Count {
+			distinct[<-revisions] = true
+		}
+		return len(distinct)
+	case "revisions":
+		return revisions(key, s.Value)
+	case "tally":
+		return inParallel(s.Count, func() { tally(key) })
 	case "increment":
 		return inParallel(s.Count, func() { must(kv.Update(ctx, key, increment)) })
 	}
@@ -137,7 +191,10 @@ func onKeys(s step, key string, value []byte) any {
 func inBackground(s step, key string, value []byte) any {
 	switch s.Call {
 	case "view":
-		for items, err := range must(kv.View(ctx, key)).Updates(ctx) {
+		if view == nil {
+			view = must(kv.View(ctx, key))
+		}
+		for items, err := range view.Updates(ctx) {
 			var texts []string
 			for _, item := range must(items, err) {
 				texts = append(texts, show(item))
@@ -146,23 +203,47 @@ func inBackground(s step, key string, value []byte) any {
 				return texts
 			}
 		}
+	case "await_view":
+		for (view.DisconnectedFor() == 0) != (s.Value == "connected") {
+			time.Sleep(10 * time.Millisecond)
+		}
+		return true
+	case "watch_own_put":
+		changes := must(kv.OpenWatch(ctx, kvstore.Key(key)))
+		must(kv.Put(ctx, key, value))
+		return collect(changes, showChange, 1)[0]
+	case "try_lock":
+		taken, err := kv.TryLock(ctx, key, time.Minute)
+		return !errors.Is(err, kvstore.ErrLocked) && must(taken, err).Release() == nil
+	case "proclaim":
+		return must(true, lock.Proclaim(ctx, value))
 	case "lock":
 		lock = must(kv.Campaign(ctx, key, value, s.TTL*time.Second))
 		return lock.FencingToken
 	case "guarded_put":
 		return must(kv.Txn(ctx, kvstore.Txn{If: []kvstore.Condition{lock.Guard()}, Then: []kvstore.Op{kvstore.Put(key, nil)}})).Succeeded
+	case "put_lock_key":
+		return must(kv.Put(ctx, lock.Key, value)).ModRevision
+	case "close_waiter":
+		other := must(kvstore.New(kvstore.Config{}))
+		defer other.Close()
+		go other.Lock(ctx, key, time.Hour)
+		for must(kv.Count(ctx, key)) < 2 {
+			time.Sleep(10 * time.Millisecond)
+		}
+		return true
 	case "wait_lost":
 		<-lock.Context().Done()
 		return !lock.Held()
 	case "unlock":
-		return must(true, lock.Release())
+		return must(lock, lock.Release()).Lost() == nil
 	case "leader":
 		return valueOrFalse(kv.Leader(ctx, key))
 	case "contend":
 		journal := must(os.OpenFile(s.Value, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600))
 		return inParallel(s.Count, func() {
 			turn := must(kv.Lock(ctx, key, 15*time.Second))
-			defer turn.Release()
+			defer func() { must(turn.Release(), turn.Lost()) }()
 			fmt.Fprintln(journal, turn.FencingToken)
 			time.Sleep(5 * time.Millisecond)
 			fmt.Fprintln(journal, turn.FencingToken)

@@ -1,0 +1,64 @@
+"""A load balancer in front of a cluster, and cuts between its nodes."""
+import contextlib
+import functools
+import os
+import re
+import socket
+import subprocess
+import time
+
+from harness import Program, free_port, wait_for
+
+from harness.relay import Relay
+
+# Without health checks, it keeps sending clients to a frozen or cut-off node.
+HAPROXY = """
+global
+  maxconn 2000
+  nbthread 1
+listen kvstore
+  bind 127.0.0.1:{port}
+  mode {mode}
+  balance roundrobin
+  option redispatch 1
+  timeout connect 5s
+  timeout client 1h
+  timeout server 1h
+"""
+
+
+@contextlib.contextmanager
+def balancer(folder, urls):
+    """Runs HAProxy and yields its URL.  With KVS_BALANCER=http, it balances each request."""
+    port, config = free_port(), folder / "haproxy.cfg"
+    config.write_text(HAPROXY.format(port=port, mode=os.environ.get("KVS_BALANCER", "tcp")) + "".join(
+        f"  server s{number} {url.removeprefix('http://')}\n" for number, url in enumerate(urls)))
+    with Program(["/usr/sbin/haproxy", "-db", "-q", "-f", config]):
+        wait_for("HAProxy", lambda: socket.create_connection(("127.0.0.1", port)).close() is None)
+        yield f"http://127.0.0.1:{port}"
+
+
+class Peers(contextlib.ExitStack):
+    """Relays the traffic between the nodes of a cluster that has not started.  That of `cut_off` waits."""
+
+    def __init__(self, cluster):
+        super().__init__()
+        self.cut_off, self._nodes = None, cluster.nodes
+        self.callback(setattr, self, "cut_off", None)
+        for node in self._nodes:
+            relay = self.enter_context(Relay(int(node.raft_address.split(":")[1]), functools.partial(self._serve, node)))
+            node.settings["advertise_address"] = relay.address
+            for other in self._nodes:
+                other.flags = [flag.replace(node.raft_address, relay.address) for flag in other.flags]
+
+    def _serve(self, target, link):
+        ports = f"sport = :{link.client.getpeername()[1]} and dport = :{link.client.getsockname()[1]}"
+        owners = re.findall(r"pid=(\d+)", subprocess.check_output(["ss", "-Htnp", ports], text=True))
+        ends = [target, *(node for node in self._nodes if str(getattr(node.process, "pid", "")) in owners)]
+
+        def hold(pieces):
+            for piece in pieces:
+                while self.cut_off in ends:
+                    time.sleep(0.05)
+                yield piece
+        link.forward(hold, hold)
