@@ -187,6 +187,9 @@ class Attempts:
             if not call.is_write or isinstance(error, ConditionFailedError):
                 raise
             return self._decide(error)
+        except BaseException:  # from a signal handler
+            self._abandon(attempt)
+            raise
         self._accept(attempt)
         self._caller.note_success(call)
         if call.streams:
