@@ -190,7 +190,7 @@ Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
   }
   if (call.reads_keys && shared_.nearest)
     progress.nearest = shared_.nearest->order(progress.deadline - now, limits_);
-  for (;; progress.is_first_round = progress.seeks_leader = false) {
+  for (;; progress.seeks_leader = false) {
     if (!progress.nearest.empty()) current_ = progress.nearest.front();
     progress.servers_left = connections_.size();
     progress.any_connected = false;

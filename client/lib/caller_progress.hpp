@@ -27,7 +27,6 @@ struct Caller::Progress {
   std::optional<Response> incomplete;  // the last partially successful response
   std::optional<Result<Response>> result;
 
-  bool is_first_round = true;
   bool is_persistent = false;  // waits out refusals
   bool seeks_leader = false;
   bool keeps_connection = false;  // the last failure was not the server's
