@@ -61,7 +61,7 @@ class Caller {
   size_t current_server() const { return current_; }
   // Hands over the connection to that server if it has just responded.  Otherwise returns null.
   std::shared_ptr<Connection> take_connection();
-  // Of the latest call.
+  // Details of the latest call.
   bool was_repeated() const { return was_repeated_; }  // another attempt may have taken effect
   Deadline last_sent() const { return last_sent_; }    // when the final attempt began
 

@@ -1,4 +1,4 @@
-// What the end of an attempt means for its call.
+// Handles the result of an attempt: finishes the call, or prepares a retry.
 #include <algorithm>
 
 #include <kvstore/sdk/text/ascii.hpp>

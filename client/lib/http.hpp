@@ -235,7 +235,7 @@ class HttpConnection final : public Connection {
                          std::istream& in, Deadline deadline, Clock::duration extension);
 
   std::unique_ptr<Session> session_;  // null: not connected
-  // Of the latest request.
+  // State of the latest request.
   Deadline sent_at_;
   bool has_sent_cluster_ = false, has_sent_all_ = false;
 };

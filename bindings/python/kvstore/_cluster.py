@@ -1,4 +1,4 @@
-"""What a client has learned about the servers, and its connections to them."""
+"""The order and state of the servers, and the connection pool."""
 import json
 import threading
 from contextlib import closing, suppress

@@ -1,4 +1,4 @@
-"""What limits a wait.  It works alike for threads and for asyncio."""
+"""Deadlines and cancellation, for both threads and asyncio."""
 from collections.abc import Callable
 from copy import copy
 from enum import IntEnum

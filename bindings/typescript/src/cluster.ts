@@ -6,7 +6,7 @@ import { parse } from "./wire.js";
 const LEARNED_SERVERS_MAX = 16;
 const PROBE_INTERVAL_MS = 30_000, PROBE_TIMEOUT_MS = 1000, UNREACHABLE = 1e9;
 
-/** What a client has learned about the servers. */
+/** The order and state of the servers. */
 export class Cluster {
   id: string;
   /** In the order of attempts. */
