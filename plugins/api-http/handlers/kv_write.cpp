@@ -267,7 +267,7 @@ Task<> handle_writes(Context& context, const Request& request, Exchange& exchang
   if (!exchange.may_have_written()) {
     // A client at the wrong node, without a user or without a leader gets one error for all writes.
     if (const auto error = context.misdirection(request.keyspace, request.group)) throw *error;
-    if (parts[0].status == 401 || parts[0].status == 503)
+    if (parts[0].status == 401 || parts[0].status == 421 || parts[0].status == 503)
       co_return exchange.respond(std::move(parts[0]));
   }
   for (size_t i = 0; i < writes.size(); ++i)
