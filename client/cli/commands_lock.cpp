@@ -1,5 +1,6 @@
 // lock and elect, which hold a lock while another command runs, or until they are interrupted.
 #include <cstring>
+#include <memory>
 #include <thread>
 #include <utility>
 
@@ -76,13 +77,19 @@ class Lock {
   Clock::duration margin() const { return ttl_ / 3; }
 
   void grant() {
-    const Time sent = Clock::now();
-    client_.submit_then([ttl = ttl_](client::Client& c) { return c.grant_lease(ttl); },
+    const auto sent = std::make_shared<Time>(Clock::now());
+    const auto grant_lease = [ttl = ttl_, sent](client::Client& c) {
+      auto lease = c.grant_lease(ttl);
+      if (!lease || Clock::now() < *sent + ttl / 3) return lease;
+      *sent = Clock::now();  // a failover must not count against the lease
+      return c.keep_alive(lease->id);
+    };
+    client_.submit_then(grant_lease,
                         [this, &loop = loop_, sent](client::Result<client::Lease> lease) {
                           loop.post([this, sent, lease] {
                             if (!lease) return fail_with(lease.error());
                             lease_ = lease->id;
-                            on_renewed(sent, lease);
+                            on_renewed(*sent, lease);
                             join_lock_queue();
                           });
                         });
@@ -216,7 +223,7 @@ class Lock {
     if (lease_ == 0) return;
     client::CallLimits limits;
     limits.deadline = valid_until_;
-    const auto revoke = [lease = lease_](client::Client& c) { return c.revoke_lease(lease); };
+    const auto revoke = [lease = lease_](client::Client& c) { return c.release_lease(lease); };
     const auto revoked = client_.submit(revoke, limits).get();
     if (revoked || revoked.error().kind == client::ErrorKind::kNotFound) return;
     fail_locally(

@@ -76,13 +76,12 @@ void Caller::inherit(const Caller& other) {
   if (other.current_ < connections_.size()) current_ = other.current_;
   newest_revision_ = other.newest_revision_;
   last_sent_ = other.last_sent_;
-  latency_ = other.latency_;
   searched_term_ = other.searched_term_;
   term_ = other.term_;
 }
 
 std::shared_ptr<Connection> Caller::take_connection() {
-  if (Clock::now() > last_sent_ + latency_ + kPatienceMin) return nullptr;
+  if (Clock::now() > last_sent_ + latency() + kPatienceMin) return nullptr;
   std::shared_ptr<Connection> taken = connections_.share(current_);
   connections_.renew(current_);
   return taken;
@@ -105,7 +104,7 @@ Result<Response> Caller::run(const Call& call) {
                limits_.deadline.value_or(Deadline::max()));
   // With an old revision, the cluster could not tell whether a retry is safe.
   if (has_all_rules_ && call.has_request_id() && call.request_id.revision == 0 &&
-      is_revision_old() && now + 6 * latency_ < deadline) {
+      is_revision_old() && now + 6 * latency() < deadline) {
     if (auto read = run_until(revision_call(), deadline); !read) return read;
   }
   return run_until(call, deadline);
@@ -123,14 +122,13 @@ void Caller::plan(const Call& call, Progress& progress) {
   progress.share = progress.patience = time / 3;
   if (call.has_request_id() && is_revision_old()) {
     // The cluster may ask for a newer revision, and a pending attempt would forbid that.
-    progress.overlaps = progress.overlaps && servers > 1;
-    progress.patience = time / servers;
+    progress.patience = time / std::max<int64_t>(servers, 2);
   } else if (body_bytes(call) <= kSmallBytes) {
-    progress.patience = std::min(progress.share, std::max(kPatienceMin, 3 * latency_));
+    progress.patience = std::min(progress.share, std::max(kPatienceMin, 3 * latency()));
   }
   progress.seeks_leader = has_all_rules_ && progress.overlaps && call.has_request_id() &&
                           searched_term_ != term_ && servers > 1 &&
-                          latency_ * servers < progress.share;
+                          latency() * servers < progress.share;
   if (progress.seeks_leader) searched_term_ = term_;
 }
 
@@ -209,7 +207,7 @@ Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
     const bool has_succeeded = shared_.cluster->has_succeeded();
     const bool is_refused = progress.refusal || progress.any_other_cluster;
     const bool tries_again =
-        (progress.spares_time && progress.slow_connects > slow_connects) ||
+        progress.slow_connects > slow_connects ||
         (is_refused ? progress.is_persistent || (has_succeeded && attempt_count_ == 1)
                     : has_all_rules_ && has_succeeded);
     const auto error = end_of_round(progress);
@@ -261,8 +259,8 @@ void Caller::choose_next_server(Progress& progress) {
 // One unresponsive server must not use all the time.
 Clock::duration Caller::time_to_connect(const Call& call, const Progress& progress) const {
   const Clock::duration left = progress.deadline - Clock::now();
-  Clock::duration time = left / static_cast<int64_t>(progress.servers_left);
-  if (progress.spares_time) time = std::min(time, left / 2);
+  // A handshake with TLS takes two round trips, and the request a third.
+  Clock::duration time = std::min(left / progress.shares(), left * 2 / 3);
   // Meanwhile no pending response is read, and no lease is renewed.
   if (!progress.pending.empty() || (call.is_urgent && progress.is_persistent))
     time = std::min(time, progress.patience * (1 + progress.slow_connects));
@@ -315,7 +313,7 @@ Caller::Step Caller::send(const Call& call, HttpRequest request, Progress& progr
   } else if (!call.is_write || (body_bytes(call) <= kLargeBytes && retries_unknown(call))) {
     // Two kinds of write get all the remaining time: one without an id, whose outcome would
     // otherwise be unknown, and a large one, which is expensive to resend.
-    limit /= static_cast<int64_t>(progress.servers_left);
+    limit /= progress.shares();
     if (progress.is_persistent && progress.spares_time)
       limit = std::min(limit, (progress.deadline - now) / 2);
   }

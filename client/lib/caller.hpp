@@ -88,6 +88,7 @@ class Caller {
   Step handle_too_old(Error error, Progress& progress) const;
   bool wait_for_next_round(const Call& call, Progress& progress);
   bool is_revision_old() const;
+  Clock::duration latency() const { return shared_.cluster->latency(); }
   bool retries_unknown(const Call& call) const {
     return call.has_request_id() || call.may_repeat || repeat_unknown_writes_;
   }
@@ -106,7 +107,6 @@ class Caller {
   size_t current_ = 0;            // index of the server to try next
   uint64_t term_ = 0, searched_term_ = 0, attempt_count_ = 0;
   Deadline last_sent_ = Deadline::min();
-  Clock::duration latency_{0};  // of the latest response to a cheap call
 };
 
 }  // namespace kvstore::client

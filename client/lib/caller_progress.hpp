@@ -40,6 +40,11 @@ struct Caller::Progress {
   PendingAttempts pending;
   bool is_draining = false;  // no attempt starts until the pending ones have ended
 
+  // The next server gets this fraction of the remaining time.  The first may be only slow.
+  int64_t shares() const {
+    return static_cast<int64_t>(notes.empty() ? std::min<size_t>(servers_left, 2) : servers_left);
+  }
+
   void note(const std::string& url, std::string text) {
     std::erase_if(notes, [&](const auto& old) { return old.first == url; });
     notes.emplace_back(url, std::move(text));

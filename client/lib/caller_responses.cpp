@@ -29,7 +29,7 @@ Caller::Step Caller::conclude(const Call& call, Exchange exchange, Deadline sent
                           progress.result->error().kind == ErrorKind::kUnknownOutcome;
   if (step == Step::kFinished && exchange.end == ExchangeEnd::kResponded && !is_unknown) {
     last_sent_ = sent;
-    if (progress.overlaps && !call.request.sink) latency_ = Clock::now() - sent;
+    if (progress.overlaps && !call.request.sink) shared_.cluster->note_latency(Clock::now() - sent);
   } else if (step != Step::kSameServer && !progress.keeps_connection &&
              exchange.end != ExchangeEnd::kSinkStopped) {
     // Behind a load balancer, only a new connection reaches another node.

@@ -83,14 +83,6 @@ bool is_cluster_id(std::string_view text) {
                     });
 }
 
-// Any node that has reached a revision can serve it.
-ReadOptions pinned_at(uint64_t revision) {
-  ReadOptions read;
-  read.consistency = Consistency::kStale;
-  read.revision = read.min_revision = revision;
-  return read;
-}
-
 }  // namespace
 
 ValueSource ValueSource::of(std::string_view value) {

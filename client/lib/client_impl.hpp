@@ -48,6 +48,14 @@ inline std::string read_query(const ReadOptions& options) {
   return query;
 }
 
+// Any node that has reached a revision can serve it.
+inline ReadOptions pinned_at(uint64_t revision) {
+  ReadOptions read;
+  read.consistency = Consistency::kStale;
+  read.revision = read.min_revision = revision;
+  return read;
+}
+
 // "&a=1&b=2" becomes "?a=1&b=2".
 inline std::string with_query(const std::string& target, std::string query) {
   if (query.empty()) return target;

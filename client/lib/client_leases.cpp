@@ -22,6 +22,13 @@ Result<Lease> lease_result(const Response& response) {
   return std::move(*lease);
 }
 
+Result<RevokeResult> revoke_result(const Result<Response>& response) {
+  if (!response) return response.error();
+  const auto document = parse_object(response->http.body);
+  if (!document) return malformed(*response, "lease revoke result");
+  return RevokeResult{get_number(*document, "deleted"), response->info};
+}
+
 }  // namespace
 
 Result<Lease> Client::grant_lease(std::chrono::milliseconds ttl, uint64_t id) {
@@ -49,12 +56,16 @@ Result<Lease> Client::get_lease(uint64_t id) {
 }
 
 Result<RevokeResult> Client::revoke_lease(uint64_t id) {
-  auto response =
-      impl_->run(lease_call(write_call("DELETE", lease_target(id)), impl_->has_all_rules()));
-  if (!response) return response.error();
-  const auto document = parse_object(response->http.body);
-  if (!document) return malformed(*response, "lease revoke result");
-  return RevokeResult{get_number(*document, "deleted"), response->info};
+  return revoke_result(impl_->run(write_call("DELETE", lease_target(id))));
+}
+
+Result<RevokeResult> Client::release_lease(uint64_t id) {
+  auto response = impl_->run(lease_call(write_call("DELETE", lease_target(id)), true));
+  auto result = revoke_result(response);
+  // The header may have a later revision than that of the deletion.
+  if (const uint64_t own = result ? get_number(*parse_object(response->http.body), "revision") : 0)
+    result->info.revision = own;
+  return result;
 }
 
 Result<LeaseList> Client::list_leases() {

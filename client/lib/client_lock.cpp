@@ -93,19 +93,20 @@ Error lock_lost(const LockContender& holder) {
   return {ErrorKind::kNotFound, "lease_not_found", "the lock " + holder.key + " is no longer held"};
 }
 
+bool is_own(const LockContender& held, const Item& item) {
+  return item.lease == own_lease(held) && item.create_revision == held.fencing_token;
+}
+
 Result<bool> await_removal(Client& client, const LockContender& held) {
-  const auto is_own = [&](const Item& item) {
-    return item.lease == own_lease(held) && item.create_revision == held.fencing_token;
-  };
   while (true) {
     const auto page = client.list_page(KeyRange::of_key(held.key));
     if (!page) return page.error();
-    if (page->items.empty() || !is_own(page->items.front())) return true;
+    if (page->items.empty() || !is_own(held, page->items.front())) return true;
     WatchOptions own;
     own.key = held.key;
     own.from_revision = page->info.revision + 1;
     const auto end = client.watch(own, [&](const Change& change) {
-      return change.kind != ChangeKind::kDelete && is_own(change.item);
+      return change.kind != ChangeKind::kDelete && is_own(held, change.item);
     });
     if (end) return true;
     if (end.error().code != "compacted") return end.error();
@@ -138,8 +139,10 @@ Result<LockContender> Client::try_lock(const std::string& name, uint64_t lease,
   if (const auto joined = put(key, value, {}, {lease, {}}); !joined) return joined.error();
   const auto state = lock_holder(name);
   if (state && state->holder && state->holder->key == key) return *state->holder;
-  if (const auto left = del(key); !left) return left.error();
+  const auto left = del(key);
+  if (!left) return left.error();
   if (!state) return state.error();
+  if (left->deleted == 0) return lock_lost({key, {}});
   return Error{ErrorKind::kConditionFailed, "locked", "another client holds the lock"};
 }
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <atomic>
+#include <chrono>
 #include <mutex>
 #include <string>
 #include <string_view>
@@ -35,7 +36,12 @@ class ClusterPin {
   bool has_succeeded() const { return has_succeeded_; }
   void note_success() { has_succeeded_ = true; }
 
+  // The time that the latest response to a cheap call took.
+  std::chrono::nanoseconds latency() const { return latency_; }
+  void note_latency(std::chrono::nanoseconds latency) { latency_ = latency; }
+
  private:
+  std::atomic<std::chrono::nanoseconds> latency_{};
   std::atomic<bool> has_succeeded_{false};
   mutable std::mutex mutex_;
   std::string id_;

@@ -24,9 +24,13 @@ constexpr std::chrono::milliseconds kCancelInterval{50};
 
 constexpr size_t kDiscoveredServersMax = 16;
 
-bool rejects_token(const Exchange& exchange) {
+bool is_rejection(const Exchange& exchange, std::string_view code) {
   return exchange.end == ExchangeEnd::kResponded && exchange.response.status == 401 &&
-         read_error_response(exchange.response, false).error.code == "invalid_token";
+         read_error_response(exchange.response, false).error.code == code;
+}
+
+bool rejects_token(const Exchange& exchange) {
+  return is_rejection(exchange, "invalid_token");
 }
 
 }  // namespace
@@ -223,18 +227,27 @@ Exchange Connection::finish(const HttpRequest& request, Deadline deadline) {
 // Sets `token` on success.  Otherwise returns the outcome for `original`, which was not sent.
 Exchange Connection::log_in(const HttpRequest& original, Deadline deadline, Token* token) {
   Credentials& credentials = *shared_.credentials;
+  const auto send_login = [&](const std::string& document) {
+    const ValueSource body = ValueSource::of(document);
+    HttpRequest request;
+    request.method = "POST";
+    request.target = kLoginPath;
+    request.headers = {{"Content-Type", "application/json"}};
+    request.body = &body;
+    request.cancel = original.cancel;
+    request.silence = original.silence;
+    auto error = connect(deadline, request.cancel);
+    return error ? Exchange{ExchangeEnd::kNotConnected, {}, std::move(*error)}
+                 : transmit(request, "", deadline);
+  };
   const std::string document = credentials.login_document();
-  const ValueSource body = ValueSource::of(document);
-  HttpRequest request;
-  request.method = "POST";
-  request.target = kLoginPath;
-  request.headers = {{"Content-Type", "application/json"}};
-  request.body = &body;
-  request.cancel = original.cancel;
-  request.silence = original.silence;
-  auto error = connect(deadline, request.cancel);
-  Exchange result = error ? Exchange{ExchangeEnd::kNotConnected, {}, std::move(*error)}
-                          : transmit(request, "", deadline);
+  Exchange result = send_login(document);
+  // The file may be about to change.  Repeating a wrong password would lock the user out.
+  if (token->text.empty() && shared_.cluster->has_succeeded() &&
+      is_rejection(result, "login_failed")) {
+    if (const auto next = credentials.await_change(document, deadline, original.cancel))
+      result = send_login(*next);
+  }
   const bool responded = result.end == ExchangeEnd::kResponded;
   const int status = responded ? result.response.status : 0;
   if (auto fresh = credentials.finish_login(status == 200 ? result.response.body : "")) {

@@ -4,6 +4,7 @@
 #include <cerrno>
 #include <filesystem>
 #include <fstream>
+#include <thread>
 
 #include <kvstore/sdk/text/json.hpp>
 #include <kvstore/sdk/text/secret.hpp>
@@ -94,6 +95,17 @@ std::string Credentials::login_document() {
   const std::lock_guard lock(mutex_);
   follow_file();
   return login_document_;
+}
+
+std::optional<std::string> Credentials::await_change(const std::string& rejected_document,
+                                                     TimePoint deadline,
+                                                     const CancelState* cancel) {
+  while (follows_file() && std::chrono::steady_clock::now() + kLoginWaitInterval < deadline &&
+         (cancel == nullptr || !cancel->is_cancelled())) {
+    std::this_thread::sleep_for(kLoginWaitInterval);
+    if (std::string document = login_document(); document != rejected_document) return document;
+  }
+  return std::nullopt;
 }
 
 Credentials::State Credentials::acquire(TimePoint deadline, const CancelState* cancel) {

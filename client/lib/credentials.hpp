@@ -35,6 +35,9 @@ class Credentials {
   bool follows_file() const { return !file_.empty(); }
   // The body of a login request.
   std::string login_document();
+  // Waits for the password file to change, and returns the next login document if it does.
+  std::optional<std::string> await_change(const std::string& rejected_document, TimePoint deadline,
+                                          const CancelState* cancel);
 
   // Without a token, waits for the login of another thread until `deadline` or cancellation.
   State acquire(TimePoint deadline, const CancelState* cancel);

@@ -41,17 +41,17 @@ class HeldLease::Keeper {
     }
     if (is_revoked_) return was_held_;
     client_.limit_calls({deadline, {}});
-    const auto revoked = client_.revoke_lease(id());
+    const auto revoked = client_.release_lease(id());
     may_have_revoked_ = may_have_revoked_ || client_.impl_->caller().was_repeated();
     if (!revoked && revoked.error().kind != ErrorKind::kNotFound) return revoked.error();
     is_revoked_ = true;
-    if (!may_have_revoked_ && (!revoked || (is_lock_ && revoked->deleted == 0))) was_held_ = false;
+    if (was_held_ && !may_have_revoked_) was_held_ = revoked && had_key(*revoked);
     return was_held_;
   }
 
   // Ends the lease when the key of `holder` leaves the queue.
   void follow(Client own_client, const LockContender& holder) {
-    is_lock_ = true;
+    holder_ = holder;
     follower_ = std::thread([this, holder, client = std::move(own_client)]() mutable {
       const CallLimits limits{{}, ended_};
       client.limit_calls(limits);
@@ -59,13 +59,21 @@ class HeldLease::Keeper {
       if (!end(removed ? lock_lost(holder) : removed.error()) || !removed) return;
       // Otherwise a put with the lease would bring the key back to the head of the queue.
       client.limit_calls({});
-      static_cast<void>(client.revoke_lease(id()));
+      static_cast<void>(client.release_lease(id()));
     });
   }
 
  private:
   // The last tenth of the TTL allows for clock drift, and for the holder to stop.
   Deadline trusted_until() const { return renewed_ + lease_.ttl * 9 / 10; }
+
+  // The watch may not have reported the loss of the lock's key yet.
+  bool had_key(const RevokeResult& revoked) {
+    if (!holder_ || revoked.deleted == 0) return !holder_;
+    const auto page =
+        client_.list_page(KeyRange::of_key(holder_->key), pinned_at(revoked.info.revision - 1));
+    return !page || (!page->items.empty() && is_own(*holder_, page->items.front()));
+  }
 
   // Requires mutex_.
   bool check_held() {
@@ -107,7 +115,8 @@ class HeldLease::Keeper {
   std::optional<Error> reason_;  // set once it has ended
 
   std::mutex release_mutex_;
-  bool is_lock_ = false, was_held_ = false, is_revoked_ = false;
+  std::optional<LockContender> holder_;  // of a lock
+  bool was_held_ = false, is_revoked_ = false;
   bool may_have_revoked_ = false;  // by an attempt without a response
   std::thread renewer_, follower_;
 };
@@ -136,6 +145,7 @@ Result<HeldLease> Client::hold_lease(std::chrono::milliseconds ttl) {
   Client client(impl_->for_background());
   const auto lease = client.grant_lease(ttl);
   if (!lease) return lease.error();
+  impl_->caller().inherit(client.impl_->caller());  // which has found a server that works
   const Deadline sent = client.impl_->caller().last_sent();
   return HeldLease(new HeldLease::Keeper(std::move(client), *lease, sent));
 }
@@ -156,8 +166,8 @@ Result<HeldLock> Client::hold_lock(const std::string& name, const LockOptions& o
   };
   for (;; sleep_unless_cancelled(impl_->limits(), kOutagePause)) {
     auto held = contend();
-    if (held || has_ended(impl_->limits())) return held;
-    const bool is_outage = options.waits && impl_->has_succeeded() && may_pass(held.error());
+    if (held || !options.waits || has_ended(impl_->limits())) return held;
+    const bool is_outage = impl_->has_succeeded() && may_pass(held.error());
     if (!is_outage && held.error().code != "lease_not_found") return held;
   }
 }

@@ -333,7 +333,9 @@ Exchange HttpConnection::read_response(const HttpRequest& request,
   if (download == Download::kLost || short_body) {
     return {ExchangeEnd::kConnectionLost, {}, "connection lost while reading the response"};
   }
-  if (is_doubtful && request.defers_response && !to_sink && !is_data_document(result.response.body))
+  const bool is_data_call =
+      request.defers_response || request.target.starts_with("/api/v1/leases/");
+  if (is_doubtful && is_data_call && !to_sink && !is_data_document(result.response.body))
     return foreign_success();
   result.end = ExchangeEnd::kResponded;
   return result;

@@ -22,6 +22,8 @@ inline bool is_temporary_failure(const Error& error) {
 }
 
 Error lock_lost(const LockContender& holder);
+// Returns true if `item` is the key of this holder, with its lease.
+bool is_own(const LockContender& held, const Item& item);
 // Returns a value once the key of a held lock has been deleted or detached from its lease.
 Result<bool> await_removal(Client& client, const LockContender& held);
 

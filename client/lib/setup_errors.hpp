@@ -13,11 +13,13 @@ inline bool is_foreign(const Error& error) {
   return error.code.starts_with("http_") || error.kind == ErrorKind::kMalformedResponse;
 }
 
-// Gives the file of a rejected token the client's timeout to change.
-class TokenGrace {
+// Gives the file of a rejected token or password the client's timeout to change.
+class CredentialGrace {
  public:
   bool covers(const Error& error, const ClientOptions& options) {
-    if (error.code != "invalid_token" || options.token_file.empty()) return false;
+    const bool has_file = (error.code == "invalid_token" && !options.token_file.empty()) ||
+                          (error.code == "login_failed" && !options.password_file.empty());
+    if (!has_file) return false;
     const auto now = std::chrono::steady_clock::now();
     if (now > ends_ + std::chrono::minutes(1)) ends_ = now + options.timeout;
     return now < ends_;

@@ -122,18 +122,28 @@ void Watcher::set_connected(bool is_connected) {
 // the latest text.
 bool Watcher::keeps_up(uint64_t before) {
   const bool has_advanced = lines_.next() > before || !lines_.is_idle();
+  const auto period = std::min(timeout_, 3 * kHeartbeatMax) / 2;
   if (has_advanced || !received_data_) checked_at_ = Clock::now();
-  const bool is_due = Clock::now() > checked_at_ + std::min(timeout_, 3 * kHeartbeatMax) / 2;
-  if (options_.reconnects && (is_due || ((!received_data_ || lines_.is_idle()) && !is_connected_ &&
-                                         options_.on_connection))) {
+  if (!received_data_) is_behind_ = false;
+  const bool must_compare =
+      Clock::now() > checked_at_ + period ||
+      ((!received_data_ || lines_.is_idle()) && !is_connected_ && options_.on_connection);
+  if (options_.reconnects && must_compare && !is_behind_) {
     const auto revision = checker_.read_revision();
     checked_at_ = Clock::now();
-    if (revision) awaited_ = *revision;
-    set_connected(revision && lines_.next() > awaited_);
-    return !is_due || !revision || is_connected_;
+    if (!revision) {
+      set_connected(false);
+      return true;
+    }
+    awaited_ = *revision;
+    is_behind_ = true;
   }
-  if (has_advanced && lines_.next() > awaited_) set_connected(true);
-  return true;
+  if ((has_advanced || is_behind_) && lines_.next() > awaited_) {
+    is_behind_ = false;
+    set_connected(true);
+  }
+  // This text may be older than the comparison, so only a later heartbeat can prove a lag.
+  return !is_behind_ || Clock::now() < checked_at_ + period / 2;
 }
 
 bool Watcher::handle_text(std::string_view text) {

@@ -54,7 +54,8 @@ class Watcher {
   Deadline reconnect_deadline_;
   Deadline checked_at_;  // the last progress, or the last comparison with the cluster
   std::optional<Deadline> refused_since_;
-  uint64_t awaited_ = 0;  // the cluster's revision at that comparison
+  uint64_t awaited_ = 0;    // the cluster's revision at that comparison
+  bool is_behind_ = false;  // this connection has not reached it
   bool is_connected_ = true;
   uint64_t opened_ = 0;
   bool received_data_ = false;  // data was received on this connection

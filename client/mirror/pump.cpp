@@ -4,6 +4,7 @@
 #include <mutex>
 #include <thread>
 
+#include "lib/lock_rules.hpp"
 #include "mirror/upload.hpp"
 
 namespace kvstore::mirror {
@@ -108,6 +109,9 @@ void read_pages(Side& source, kv::FeedQuery query, Cluster& standby, PageQueue* 
       asked -= std::chrono::milliseconds(status->current_lag_ms);
     }
     client::Result<kv::FeedPage> page = read_next(source.source(), &query, standby);
+    // Behind a load balancer, the next request reaches another node.  A new start might not.
+    if (!page && is_temporary_failure(page.error()))
+      page = read_next(source.source(), &query, standby);
     if (!page) return queue->fail(page.error());
     if (page->version != source.status().version)
       return queue->fail(refusal("the role of the source has changed", "mirror_changed"));

@@ -270,7 +270,7 @@ class Runner {
   RunOptions options_;
   Monitor& monitor_;
   bool needs_base_ = false;
-  client::TokenGrace grace_;
+  client::CredentialGrace grace_;
   bool has_reached_both_ = false;
   bool lacks_space_ = false;
   std::optional<uint64_t> rivals_report_ms_;

@@ -1,9 +1,33 @@
-"""Goal: the long-running commands of kvstore-client survive what the libraries do.  Method: as in scenarios_test.py."""
+"""Goal: the commands of kvstore-client survive what the libraries do.  Method: as in scenarios_test.py."""
+import subprocess
+
 from faulty_proxy import Proxies
-from harness import BUILD, Cluster, Program, equal, wait_for
+from harness import BUILD, OVERHEAD, TIMEOUT, Cluster, Program, equal, wait_for
 from network import Peers, balancer
 
 CLIENT = BUILD / "bin/kvstore-client"
+
+
+def exit_code(urls, *arguments, timeout=9 * OVERHEAD):
+    return subprocess.run([CLIENT, "--server", ",".join(urls), f"--timeout={timeout}s", *arguments], timeout=TIMEOUT).returncode
+
+
+def test_slow_responses_succeed():
+    with Cluster(3) as cluster, Proxies(cluster.nodes) as proxies:
+        proxies.delay = 3.1 * OVERHEAD
+        equal(exit_code(proxies.urls, "lease", "list"), 0)
+
+
+def test_a_put_passes_a_silent_node_behind_one_address():
+    with Cluster() as cluster, Proxies(cluster.nodes) as proxies:
+        proxies.faults.append(("PUT", "hold", 0))
+        equal(exit_code(proxies.urls, "put", "a", "1", timeout=5), 0)  # then the server closes a silent connection
+
+
+def test_a_foreign_response_is_no_revocation():
+    with Cluster() as cluster, Proxies(cluster.nodes) as proxies:
+        proxies.faults.append(("DELETE", "foreign_ok", 0))
+        equal(exit_code(proxies.urls, "lease", "revoke", "7"), 4)
 
 
 def test_a_waiter_leaves_a_cut_off_node():

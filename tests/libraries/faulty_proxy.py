@@ -24,7 +24,7 @@ class Proxies(contextlib.ExitStack):
         self.faults = []  # (text in the request, kind, bytes); each is used once
         self.requests = []  # (node, request line and header)
         self.chance, self.broken = 0, 0  # of a lost response; the number of those
-        self.delay = 0  # of each request, in seconds
+        self.delay, self.delay_on = 0, ""  # seconds, for each request with this text
         self.connections_max, self._links = 0, set()
         self._mutex = threading.Lock()
         self._relays = {node.name: self.enter_context(Relay(node.http_port, functools.partial(self._serve, node)))
@@ -48,8 +48,9 @@ class Proxies(contextlib.ExitStack):
             for data in pieces:
                 if request := REQUEST.match(data):
                     fault[:] = self._fault_for(node, request[0].decode())
-                    time.sleep(self.delay)
-                yield data
+                    time.sleep(self.delay if self.delay_on in request[0].decode() else 0)
+                if fault[:1] != ["hold"]:
+                    yield data
         self._links.add(link)
         self.connections_max = max(self.connections_max, len(self._links))
         try:
@@ -77,7 +78,8 @@ def _responses(fault, pieces):
         kind, left = fault or (None, len(data) + 1)
         if kind in REPLACEMENTS:
             status, body = REPLACEMENTS[kind]
-            yield b"HTTP/1.1 %s No\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body)
+            yield (b"HTTP/1.1 %s No\r\nConnection: close\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n%s"
+                   % (status, b"text/html" if body == b"<html>" else b"application/json", len(body), body))
             return
         if kind in ("freeze", "endless"):
             yield from _heartbeats(re.search(rb"X-Kvstore-Cluster.*\n", data)[0] if kind == "freeze" else b"")

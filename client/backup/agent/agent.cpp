@@ -170,6 +170,7 @@ Failure Agent::tick() {
     monitor_.log_failure("read the role of the cluster", role.error());
     return monitor_.fatal_error();
   }
+  monitor_.has_reached_cluster = true;
   has_feed_ = role->feature_level >= kv::kMirrorLevel;
   if (writers_) writers_->session->has_feed = has_feed_;
   return role->is_primary() ? tick_on_primary(*current) : tick_on_standby(*current, *role);

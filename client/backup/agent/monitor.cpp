@@ -26,7 +26,8 @@ void Monitor::log_failure(const std::string& action, const client::Error& error)
   using enum client::ErrorKind;
   if (error.kind == kCancelled) return;
   std::unique_lock lock(mutex_);
-  const bool may_pass = is_foreign(error) || grace_.covers(error, options_.client);
+  const bool may_pass =
+      has_reached_cluster && (is_foreign(error) || grace_.covers(error, options_.client));
   lock.unlock();
   if (may_pass) return log_failure(action, error.message);
   if (error.kind != kUnauthenticated && error.kind != kPermissionDenied &&

@@ -29,6 +29,7 @@ class Monitor {
 
   // Times are Unix times.  0 means unknown.
   std::atomic<bool> is_active{false};
+  std::atomic<bool> has_reached_cluster{false};
   std::atomic<uint64_t> base_revision{0}, base_time_ms{0}, base_bytes{0};  // of the newest base
   std::atomic<uint64_t> verified_time_ms{0};  // of the newest verified base
   std::atomic<uint64_t> stored_revision{0};   // the end of the newest change file
@@ -43,7 +44,7 @@ class Monitor {
   std::mutex mutex_;
   const AgentLog& log_;
   std::optional<client::Error> fatal_error_;
-  client::TokenGrace grace_;
+  client::CredentialGrace grace_;
 };
 
 uint64_t unix_time_ms();

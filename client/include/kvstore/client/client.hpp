@@ -116,6 +116,9 @@ class Client {
   Result<Lease> get_lease(uint64_t id);
   // Revokes the lease and deletes its keys, up to 1,000 per revision.
   Result<RevokeResult> revoke_lease(uint64_t id);
+  // Like revoke_lease(), but also repeats a request without a response.  Use it only if the server
+  // chose the id, because a late copy would revoke a later lease with that id.
+  Result<RevokeResult> release_lease(uint64_t id);
   Result<LeaseList> list_leases();
 
   // Joins the queue of the lock `name` and blocks until `lease` holds the lock.  An election is the
