@@ -143,6 +143,8 @@ func (c *Client) run(ctx context.Context, call *call, result any) error {
 	slots := c.slots[laneOf(ctx)]
 	if call.hasSource {
 		slots = c.uploads
+	} else if call.path == watchPath { // open watches must not wait for new ones
+		slots = c.openings
 	}
 	err := c.enter(ctx, slots, call, "it waited for earlier calls of this client")
 	if err == nil {

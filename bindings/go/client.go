@@ -31,11 +31,13 @@ type Client struct {
 	lifetime, lingering     context.Context
 	close, end              context.CancelFunc
 	slots                   [revocationLane + 1]chan struct{}
+	openings                chan struct{}
 	uploads, downloads      chan struct{}
 	cluster                 cluster
 	secret                  secret
 	session                 session
 	sharing                 sharing
+	openWatches             openWatches
 	leaving                 sync.Map // the *Lease of each waiter and each revocation, which Close completes
 	bytesInProgress         atomic.Int64
 	hasSucceeded, hasWarned atomic.Bool
@@ -43,7 +45,7 @@ type Client struct {
 
 // New checks the options, and sends nothing. The zero Config is valid.
 func New(config Config) (*Client, error) {
-	c := &Client{root: "/api/v1", session: session{login: make(chan struct{}, 1)}}
+	c := &Client{root: "/api/v1"}
 	if err := config.complete(&c.secret); err != nil {
 		return nil, err
 	}
@@ -61,6 +63,7 @@ func New(config Config) (*Client, error) {
 		c.slots[lane] = make(chan struct{}, size)
 	}
 	c.uploads, c.downloads = make(chan struct{}, config.Concurrency), make(chan struct{}, 4*config.Concurrency)
+	c.openings = make(chan struct{}, watchCallsMax)
 	for _, address := range config.Servers {
 		server, err := config.serverURL(address)
 		if err != nil {

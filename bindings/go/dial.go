@@ -52,11 +52,39 @@ func (d *dialer) dial(ctx context.Context, server *url.URL, route *route) (socke
 	return socket, encrypted, err
 }
 
+// callHook returns when the context ends, even if the hook ignores it.
+func (d *dialer) callHook(ctx context.Context, address string) (net.Conn, error) {
+	type outcome struct {
+		socket net.Conn
+		err    error
+	}
+	outcomes := make(chan outcome)
+	go func() {
+		socket, err := d.hook(ctx, "tcp", address)
+		select {
+		case outcomes <- outcome{socket, err}:
+		case <-ctx.Done():
+			if err == nil {
+				socket.Close()
+			}
+		}
+	}()
+	select {
+	case done := <-outcomes:
+		return done.socket, done.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
 func (d *dialer) open(ctx context.Context, host, port string, route *route) (socket net.Conn, err error) {
 	if d.hook != nil {
-		return d.hook(ctx, "tcp", net.JoinHostPort(host, port))
+		return d.callHook(ctx, net.JoinHostPort(host, port))
 	}
-	hosts, err := net.DefaultResolver.LookupHost(ctx, host)
+	hosts := []string{""} // this machine
+	if host != "" {
+		hosts, err = net.DefaultResolver.LookupHost(ctx, host)
+	}
 	var addresses []string
 	for _, host := range hosts {
 		addresses = append(addresses, net.JoinHostPort(host, port))

@@ -50,7 +50,11 @@ func (c *Client) tryServers(ctx context.Context, call *call, result any) error {
 		share:        min(call.timeout, c.config.Timeout)/3 + call.transferTime()}
 	_, f.streams = result.(*stream)
 	if f.patience = f.share; call.isCheap() {
-		f.patience = min(f.share, max(patienceMin, 3*c.cluster.lastLatency()))
+		patience := max(patienceMin, 3*c.cluster.lastLatency())
+		if laneOf(ctx) == revocationLane { // a closing client waits only a second for it
+			patience /= 2
+		}
+		f.patience = min(f.share, patience)
 	}
 	if f.parallelMax = parallelMax; laneOf(ctx) >= renewalLane && len(c.slots[laneOf(ctx)]) > crowd {
 		f.parallelMax = 1
@@ -96,6 +100,9 @@ func (f *failover) prepare() (*attempt, error) {
 		f.untried = f.order(f.ctx, f.isNear)
 		f.call.seeksLeader = f.call.seeksLeader && f.rounds == 0
 		f.rounds++
+	}
+	if f.call.path == watchPath {
+		sleep(f.ctx, f.openWatches.pause())
 	}
 	token, err := f.token(f.ctx, f.call)
 	if err != nil {
@@ -285,6 +292,9 @@ func (f *failover) exhausted() error {
 func (f *failover) judge(a *attempt) *Error {
 	switch {
 	case a.err != nil:
+		if f.call.path != watchPath && !a.mayHaveSent() && lacksDescriptors(a.err) {
+			f.openWatches.shed()
+		}
 		f.call.doubt(a.mayHaveSent())
 		return retry("", a.err.Error())
 	case !f.cluster.observe(a.response.Header):

@@ -19,7 +19,7 @@ type Lease struct {
 	lifetime context.Context
 	end      context.CancelCauseFunc
 	renewed  atomic.Pointer[time.Time] // when the last successful request was sent
-	keysMin  int
+	lock     atomic.Pointer[Lock]      // if it holds one
 
 	revoking       sync.Mutex
 	mayHaveRevoked bool // by an attempt without a response
@@ -69,15 +69,17 @@ func (l *Lease) Release() error {
 	}
 	l.client.leaving.Store(l, nil)
 	defer l.client.leaving.Delete(l)
-	var result writeResult
+	var result struct{ Deleted, Revision int64 }
 	revoke := &call{method: "DELETE", path: "/leases/" + decimal(l.ID), timeout: min(l.ttl, l.client.config.Timeout),
 		lingers: true, isWrite: true, mayHaveHappened: l.mayHaveRevoked}
-	err := l.client.run(inLane(context.Background(), revocationLane), revoke, &result)
+	ctx := inLane(context.Background(), revocationLane)
+	err := l.client.run(ctx, revoke, &result)
 	if l.mayHaveRevoked = revoke.mayHaveHappened; err != nil && !errors.Is(err, ErrLeaseNotFound) {
 		return err
 	}
 	l.isRevoked = true
-	l.wasGone.Store(!l.mayHaveRevoked && (err != nil || result.Deleted < l.keysMin))
+	lock := l.lock.Load()
+	l.wasGone.Store(!l.mayHaveRevoked && (err != nil || lock != nil && (result.Deleted == 0 || lock.hadLostKey(ctx, result.Revision-1))))
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"net/url"
 	"os"
 	"slices"
 	"time"
@@ -63,10 +64,10 @@ func (c *Client) contend(ctx context.Context, name string, value []byte, ttl tim
 	for ctx = inLane(ctx, watchLane); ; pause(ctx, 0) {
 		lease, err := c.Lease(ctx, ttl)
 		if err == nil {
-			lease.keysMin = 1
 			c.leaving.Store(lease, nil)
 			lock := &Lock{Lease: lease, Key: name + "/" + decimal(lease.ID)}
 			if err = lock.acquire(ctx, name, value, waits); err == nil {
+				lease.lock.Store(lock)
 				c.leaving.Delete(lease)
 				return lock, nil
 			}
@@ -116,6 +117,12 @@ func (l *Lock) abandon() {
 
 func (l *Lock) owns(item Item) bool {
 	return item.CreateRevision == l.FencingToken && item.Lease == l.ID
+}
+
+// hadLostKey finds a loss that the watch has not reported yet.
+func (l *Lock) hadLostKey(ctx context.Context, revision int64) bool {
+	item, _, err := l.client.get(ctx, l.Key, pinned(url.Values{}, revision))
+	return errors.Is(err, ErrNotFound) || err == nil && !l.owns(item)
 }
 
 // follow ends the lease when its key leaves the queue.

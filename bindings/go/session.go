@@ -3,6 +3,7 @@ package kvstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 )
@@ -13,7 +14,13 @@ type session struct {
 	sync.Mutex
 	token   string
 	renewAt time.Time
-	login   chan struct{} // full while a call logs in
+	login   *login // in progress
+}
+
+type login struct {
+	done  chan struct{}
+	token string
+	err   error
 }
 
 // current returns the token, and whether the caller must renew it.
@@ -66,14 +73,52 @@ func (c *Client) token(ctx context.Context, parent *call) (string, error) {
 }
 
 func (c *Client) sharedLogin(ctx context.Context, parent *call) (string, error) {
-	if err := c.enter(ctx, c.session.login, parent, "the login did not complete"); err != nil {
-		return "", err
+	for {
+		l, isOwn := c.joinLogin(ctx, parent)
+		var expired <-chan time.Time
+		if !isOwn && !parent.hasContextDeadline {
+			expired = time.After(time.Until(parent.deadline))
+		}
+		select {
+		case <-l.done:
+		case <-ctx.Done():
+			return "", fmt.Errorf("%w: the login did not complete", ctx.Err())
+		case <-expired:
+			return "", parent.unavailable("the login did not complete")
+		}
+		// Another caller's login may have failed in a way that this one outlasts.
+		if l.err == nil || isOwn || errors.Is(l.err, ErrUnauthenticated) {
+			return l.token, l.err
+		}
 	}
-	defer func() { <-c.session.login }()
-	if token, _ := c.session.current(0); token != "" {
-		return token, nil
+}
+
+// joinLogin starts a login unless one is in progress. It outlasts its caller's context, or callers
+// with little time would never get a session.
+func (c *Client) joinLogin(ctx context.Context, parent *call) (l *login, isOwn bool) {
+	s := &c.session
+	s.Lock()
+	defer s.Unlock()
+	if s.login != nil {
+		return s.login, false
 	}
-	return c.logIn(ctx, parent)
+	if l = (&login{done: make(chan struct{}), token: s.token}); l.token != "" {
+		close(l.done)
+		return l, true
+	}
+	limits := new(call).within(parent)
+	if limits.hasContextDeadline = false; parent.hasContextDeadline && time.Until(parent.deadline) < c.config.Timeout {
+		limits.timeout, limits.deadline = c.config.Timeout, time.Now().Add(c.config.Timeout)
+	}
+	s.login = l
+	go func() {
+		defer close(l.done)
+		l.token, l.err = c.logIn(context.WithoutCancel(ctx), limits)
+		s.Lock()
+		defer s.Unlock()
+		s.login = nil
+	}()
+	return l, true
 }
 
 func (c *Client) logIn(ctx context.Context, parent *call) (string, error) {

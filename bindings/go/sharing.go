@@ -149,6 +149,11 @@ func (c *Client) sendGroup(g *group) {
 			shared.deadline = call.deadline
 		}
 	}
+	for _, call := range g.calls { // only a context can end the wait for the group
+		if !call.hasContextDeadline && call.deadline.Before(shared.deadline) {
+			shared.deadline = call.deadline
+		}
+	}
 	response := sharedResponse{make([]writeResult, 0, len(g.calls))}
 	var failure *Error
 	g.failure = c.tryServers(context.Background(), shared, &response)

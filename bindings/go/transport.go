@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 
 const (
 	idleTimeMax      = 30 * time.Second
+	sweepInterval    = time.Second
 	headBytesMax     = 256 << 10
 	smallRequestSize = 64 << 10
 )
@@ -27,6 +29,7 @@ type transport struct {
 	idleMax  int // for each server
 	mutex    sync.Mutex
 	idle     map[origin][]*connection // the newest last
+	sweeper  *time.Timer              // set while there may be idle connections
 	isClosed bool
 }
 
@@ -58,9 +61,16 @@ type connection struct {
 func (t *transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	ctx := request.Context()
 	route, _ := ctx.Value(routeKey{}).(*route)
+	trace := httptrace.ContextClientTrace(ctx)
+	if trace != nil && trace.GetConn != nil {
+		trace.GetConn(request.URL.Host)
+	}
 	c, err := t.connect(ctx, request, route)
 	if err != nil {
 		return nil, err
+	}
+	if isReused := !c.heardAt.IsZero(); trace != nil && trace.GotConn != nil {
+		trace.GotConn(httptrace.GotConnInfo{Conn: c.socket, Reused: isReused, WasIdle: isReused})
 	}
 	body := &responseBody{transport: t, connection: c, written: make(chan struct{}), isBorrowing: request.GetBody != nil}
 	body.stop = context.AfterFunc(ctx, func() { c.socket.Close() })
@@ -74,7 +84,11 @@ func (t *transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	} else {
 		go write()
 	}
-	c.input.N = headBytesMax
+	if c.input.N = headBytesMax; trace != nil && trace.GotFirstResponseByte != nil {
+		if _, err := c.reader.Peek(1); err == nil {
+			trace.GotFirstResponseByte()
+		}
+	}
 	for {
 		response, err := http.ReadResponse(c.reader, request)
 		if err != nil {
@@ -148,11 +162,25 @@ func (t *transport) keep(c *connection, node string) {
 	defer t.mutex.Unlock()
 	c.heardAt, c.node = time.Now(), node
 	idle := append(t.idle[c.origin], c)
-	if t.isClosed || len(idle) > t.idleMax || c.heardAt.Sub(idle[0].heardAt) > idleTimeMax {
+	if t.isClosed || len(idle) > t.idleMax {
 		idle[0].socket.Close()
 		idle = idle[1:]
 	}
-	t.idle[c.origin] = idle
+	if t.idle[c.origin] = idle; t.sweeper == nil && !t.isClosed {
+		t.sweeper = time.AfterFunc(sweepInterval, t.sweep)
+	}
+}
+
+// sweep closes the connections that have been idle for too long.
+func (t *transport) sweep() {
+	t.closeIdle(func(*connection) bool { return false })
+	t.mutex.Lock()
+	defer t.mutex.Unlock()
+	if len(t.idle) > 0 {
+		t.sweeper.Reset(sweepInterval)
+	} else {
+		t.sweeper = nil
+	}
 }
 
 // forget keeps only the connections on which another node has responded meanwhile.

@@ -13,6 +13,7 @@ import (
 )
 
 const (
+	watchPath         = "/watch"
 	lineBytesMax      = 16 * mib
 	idleHeartbeatsMax = 3
 )
@@ -102,7 +103,7 @@ func (w *watch) follow(ctx context.Context, visit func(Change) error) (err error
 		w.next = cmp.Or(w.next, awaited+1)
 	}
 	heartbeat := min(max(w.config.Timeout/3, 100*time.Millisecond), 10*time.Minute)
-	call := get("/watch", selecting(w.keys, url.Values{
+	call := get(watchPath, selecting(w.keys, url.Values{
 		"from_revision": {decimal(w.next)}, "origin": {"true"}, "heartbeat": {duration(heartbeat)}}))
 	call.header = http.Header{"Accept": {"application/x-ndjson"}}
 	var body stream
@@ -110,6 +111,7 @@ func (w *watch) follow(ctx context.Context, visit func(Change) error) (err error
 		return err
 	}
 	defer body.close()
+	defer w.openWatches.add(body.attempt)()
 	if err != nil { // only a new revision proves that this node has a leader
 		awaited = call.storeRevision + 1
 	}

@@ -1,4 +1,5 @@
 """Failover and safe retries of one call.  docs/client-rules.md has the rules."""
+import errno
 import json
 from copy import copy
 from dataclasses import dataclass
@@ -6,7 +7,7 @@ from math import ceil, inf
 from time import monotonic
 from typing import TYPE_CHECKING, Any
 
-from ._call import LOGIN, SHARED, Call, header
+from ._call import LOGIN, SHARED, WATCH, Call, header
 from ._errors import ConditionFailedError, KvstoreError, UnavailableError, error_of
 from ._http import MIB, Connection, Server, from_network
 from ._runtime import backoff
@@ -54,7 +55,9 @@ class Attempts:
         self._is_near = caller.settings.zone is not None and call.method == "GET"
         self._patience = self._share = min(scope.timeout, caller.settings.timeout) / 3 + call.size / MIB
         if call.size < MIB and call.path != LOGIN:  # these are expensive to repeat
-            self._patience = min(self._share, max(PATIENCE_MIN, 3 * self._cluster.latency))
+            patience = max(PATIENCE_MIN, 3 * self._cluster.latency)
+            # A closing client waits only a second for its revocations.
+            self._patience = min(self._share, patience / 2 if scope.lane == Lane.REVOCATION else patience)
         is_crowded = scope.lane and scope.lane >= Lane.RENEWAL and len(caller.slots[scope.lane].holders) > CROWD
         self._parallel_max = 1 if is_crowded else PARALLEL_MAX
         self._pending: list[_Attempt] = []
@@ -115,6 +118,9 @@ class Attempts:
         self._demote_pending()
         if call.is_deserted:
             raise KvstoreError("a caller has left", "closed")
+        if call.path == WATCH and monotonic() < cluster.watches_paused_until:
+            self._next_at = cluster.watches_paused_until
+            return
         if not self._untried:
             self._untried = (await cluster.nearest(self._scope) if self._is_near else cluster.servers)[::-1]
             self._rounds += 1
@@ -131,7 +137,7 @@ class Attempts:
         try:
             connection = cluster.connection(server, limit)
         except OSError as error:  # out of descriptors
-            return self._note(server, _Retry(str(from_network(error))))
+            return self._note(server, self._lost(from_network(error)))
         self._pending.append(_Attempt(connection, token, now, now + limit))
         self._next_at = now + self._patience
         call.attempts += 1
@@ -146,7 +152,7 @@ class Attempts:
         timeout_ms = ceil((limit * 0.9 if limit > 1 else max(limit / 2, limit - 0.1)) * 1000)
         head = (f"{call.method} {server.path}{self._caller.settings.root}{call.path}?timeout={timeout_ms}ms"
                 f"{'&forward=false' if self._seeks_leader and self._rounds == 1 else ''}{call.query}"
-                f" HTTP/1.1\r\nHost: {server.authority}\r\n{call.headers}")
+                f" HTTP/1.1\r\nHost: {server.authority}\r\nUser-Agent: kvstore-python\r\n{call.headers}")
         if call.method in ("PUT", "POST"):
             head += f"Content-Length: {call.size}\r\n"
         if token:
@@ -193,7 +199,7 @@ class Attempts:
         self._accept(attempt)
         self._caller.note_success(call)
         if call.streams:
-            self._cluster.add_stream(response)
+            self._cluster.add_stream(response, is_watch=call.path == WATCH)
         else:
             self._cluster.recycle(response)
         return result
@@ -247,7 +253,7 @@ class Attempts:
         is_marked, status = b"X-Kvstore-Cluster" in response.headers, response.status
         if not (response.is_complete or (0 < status < 300 and (call.streams or not is_marked))):
             call.may_have_happened |= call.is_write and response.was_sent
-            raise _Retry(str(response.error or "no response in time"))
+            raise self._lost(response.error)
         if not self._cluster.observe(response):
             call.may_have_happened |= call.is_write and status != 421
             raise _Refused(f"it is not of the cluster {self._cluster.id}", "wrong_cluster")
@@ -265,6 +271,11 @@ class Attempts:
                 call.may_have_happened = call.is_write
                 raise _Retry(result["error"]["message"])
         return document
+
+    def _lost(self, error: Exception | None) -> _Retry:
+        if isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE) and self._call.path != WATCH:
+            self._cluster.shed_watches()
+        return _Retry(str(error or "no response in time"))
 
     def _refusal(self, attempt: _Attempt, error: Any) -> KvstoreError:
         call, status, session = self._call, attempt.connection.status, self._caller.session

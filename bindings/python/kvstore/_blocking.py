@@ -10,7 +10,7 @@ from functools import update_wrapper
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from ._blocks import F, needs_with
-from ._client import AsyncClient
+from ._client import AsyncClient, countdown
 from ._errors import KvstoreError
 from ._leases import AsyncLease
 from ._locks import AsyncLock
@@ -115,9 +115,9 @@ class Lock(Lease):
         self.guard = lock.guard
         """A condition for transactions that holds only while the lock does."""
 
-    def proclaim(self, value: Value) -> None:
+    def proclaim(self, value: Value, *, timeout: float | None = None) -> None:
         """Replaces the value that `leader()` returns.  Raises `LeaseNotFoundError` if the lock is lost."""
-        self._process.run(self._lock.proclaim, value)
+        self._process.run(self._lock.proclaim, value, timeout=timeout)
 
 
 class View:
@@ -288,10 +288,11 @@ class Client(Options):
         process = self._connect()
         return Lock(process, process.run(process.client.acquire, name, value, ttl=ttl, timeout=timeout))
 
-    def try_lock(self, name: str, value: Value | None = None, *, ttl: float = 15) -> Lock | None:
-        """Like `acquire()`, but returns None if the lock is taken."""
+    def try_lock(self, name: str, value: Value | None = None, *, ttl: float = 15,
+                 timeout: float | None = None) -> Lock | None:
+        """Like `acquire()`, but returns None if the lock is taken.  `timeout` limits each request."""
         process = self._connect()
-        lock = process.run(process.client.try_lock, name, value, ttl=ttl)
+        lock = process.run(process.client.try_lock, name, value, ttl=ttl, timeout=timeout)
         return Lock(process, lock) if lock else None
 
     def update(self, key: str, change: Callable[[Item | None], Value], *, timeout: float | None = None) -> Item:
@@ -300,9 +301,9 @@ class Client(Options):
         After a conflicting write, it calls `change` again.  An exception from it ends the update.
         """
         process = self._connect()
-        conflicts = 0
+        conflicts, left = 0, countdown(timeout)
         while True:
-            current = process.run(process.client._latest, key, timeout)
-            if item := process.run(process.client._replace, key, current, change(current), conflicts, timeout):
+            current = process.run(process.client._latest, key, left())
+            if item := process.run(process.client._replace, key, current, change(current), conflicts, left()):
                 return item
             conflicts += 1

@@ -8,7 +8,7 @@ from urllib.parse import quote
 from ._errors import KvstoreError
 from ._types import Document, key_bytes
 
-LOGIN, SHARED = "/auth/login", "/writes"
+LOGIN, SHARED, WATCH = "/auth/login", "/writes", "/watch"
 BYTES = "Content-Type: application/octet-stream\r\n"
 JSON = "Content-Type: application/json\r\n"
 

@@ -6,7 +6,7 @@ from time import monotonic
 from typing import Any
 
 from ._attempts import Attempts, unavailable
-from ._call import Call
+from ._call import WATCH, Call
 from ._cluster import Cluster
 from ._errors import (ConditionFailedError, KvstoreError, UnavailableError, UnknownOutcomeError,
                       unknown_outcome)
@@ -14,7 +14,7 @@ from ._http import MIB
 from ._runtime import Runtime, Slots
 from ._scope import Lane, Scope, Signal
 from ._session import Session
-from ._settings import Settings
+from ._settings import Settings, check_timeout
 from ._sharing import SharedWrites
 
 logger = logging.getLogger("kvstore")
@@ -43,6 +43,7 @@ class Caller:
         self.slots = [Slots(runtime, size)
                       for size in (settings.concurrency, WATCH_CALLS_MAX, LEASE_CALLS_MAX, LEASE_CALLS_MAX)]
         self._uploads = Slots(runtime, settings.concurrency)  # their sources may call this client
+        self._openings = Slots(runtime, WATCH_CALLS_MAX)  # open watches must not wait for new ones
         self.downloads = Slots(runtime, 4 * settings.concurrency)
         self._shared = SharedWrites(self)
 
@@ -55,6 +56,9 @@ class Caller:
             self._ended.set(reason)
             self.cluster.close()
         await self.runtime.join()
+
+    def scope_of(self, timeout: float | None) -> Scope:
+        return self.scope if timeout is None else self.scope._replace(timeout=check_timeout(timeout))
 
     def outlast(self, error: KvstoreError, scope: Scope) -> None:
         """Raises the error, unless it is an outage that a watch or a lock should wait out."""
@@ -77,7 +81,7 @@ class Caller:
         call.deadline = monotonic() + scope.timeout + call.size / MIB
         if ";" in call.idempotency_key and (repeated := re.fullmatch(r"(.+);revision=(\d+)", call.idempotency_key)):
             call.idempotency_key, call.revision, call.may_have_happened = repeated[1], int(repeated[2]), True
-        slots = self._uploads if call.upload else self.slots[scope.lane]
+        slots = self._uploads if call.upload else self._openings if call.path == WATCH else self.slots[scope.lane]
         try:
             if not (slots.try_enter(call) or await slots.enter(call, scope, call.deadline)):
                 raise unavailable(scope, "it waited for earlier calls of this client")

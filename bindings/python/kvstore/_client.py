@@ -3,14 +3,14 @@ import builtins
 import os
 import socket
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from math import inf
 from time import monotonic
 from typing import IO, Self
 
 from ._blocks import needs_with
 from ._caller import Caller
-from ._errors import ConditionFailedError, error_of, unknown_outcome
+from ._errors import ConditionFailedError, UnavailableError, error_of, unknown_outcome
 from ._leases import AsyncLease
 from ._locks import AsyncLock, read_queue, wait_for_queue
 from ._options import Options
@@ -72,13 +72,13 @@ class AsyncClient(Options):
         """
         data = value_bytes(value)
         call = put_call(key, data, ttl, lease, conditions_of(if_revision, if_absent), idempotency_key)
-        return item_of(await self._caller.run(call, self._scope(timeout)), data)
+        return item_of(await self._caller.run(call, self._caller.scope_of(timeout)), data)
 
     async def delete(self, keys: str | Prefix, *, if_revision: int | None = None,
                      idempotency_key: str | None = None, timeout: float | None = None) -> int:
         """Deletes a key or a prefix, and returns the number of deleted keys."""
         call = delete_call(keys, conditions_of(if_revision), idempotency_key)
-        return int((await self._caller.run(call, self._scope(timeout)))["deleted"])
+        return int((await self._caller.run(call, self._caller.scope_of(timeout)))["deleted"])
 
     async def update(self, key: str, change: Callable[[Item | None], Value | Awaitable[Value]], *,
                      timeout: float | None = None) -> Item:
@@ -86,12 +86,12 @@ class AsyncClient(Options):
 
         After a conflicting write, it calls `change` again.  An exception from it ends the update.
         """
-        conflicts = 0
+        conflicts, left = 0, countdown(timeout)
         while True:
-            value = change(current := await self._latest(key, timeout))
+            value = change(current := await self._latest(key, left()))
             if isinstance(value, Awaitable):
                 value = await value
-            if item := await self._replace(key, current, value, conflicts, timeout):
+            if item := await self._replace(key, current, value, conflicts, left()):
                 return item
             conflicts += 1
 
@@ -114,7 +114,7 @@ class AsyncClient(Options):
                   otherwise: Iterable[Operation] = (), idempotency_key: str | None = None,
                   timeout: float | None = None) -> TxnResult:
         """Atomically runs `then` if all conditions hold, and `otherwise` if not."""
-        done = await self._caller.run(txn_call(when, [*then], [*otherwise], idempotency_key), self._scope(timeout))
+        done = await self._caller.run(txn_call(when, [*then], [*otherwise], idempotency_key), self._caller.scope_of(timeout))
         return TxnResult(done["succeeded"], done["revision"], [*map(result_of, done["results"])])
 
     async def batch(self, operations: Iterable[Operation], *,
@@ -131,7 +131,7 @@ class AsyncClient(Options):
                 error = unknown_outcome(error, call.idempotency_key, call.revision)
             return Result([], error=error)
 
-        return [*map(outcome, (await self._caller.run(call, self._scope(timeout)))["results"])] if operations else []
+        return [*map(outcome, (await self._caller.run(call, self._caller.scope_of(timeout)))["results"])] if operations else []
 
     async def upload(self, key: str, file: IO[bytes], *, ttl: float | None = None,
                      lease: int | None = None, if_revision: int | None = None, if_absent: bool = False,
@@ -139,7 +139,7 @@ class AsyncClient(Options):
         """Like `put()`, for the rest of a seekable binary file.  The result has no value."""
         call = put_call(key, b"", ttl, lease, conditions_of(if_revision, if_absent), idempotency_key)
         attach_file(call, file)
-        return item_of(await self._caller.run(call, self._scope(timeout)))
+        return item_of(await self._caller.run(call, self._caller.scope_of(timeout)))
 
     def download(self, key: str, *, revision: int | None = None,
                  timeout: float | None = None) -> AsyncGenerator[bytes, None]:
@@ -185,7 +185,7 @@ class AsyncClient(Options):
     @asynccontextmanager
     async def lease(self, ttl: float = 15, *, timeout: float | None = None) -> AsyncIterator[AsyncLease]:
         """Creates a lease, renews it in the background, and revokes it when the block ends."""
-        async with await AsyncLease._grant(self._caller, self._scope(timeout), ttl) as lease:
+        async with await AsyncLease._grant(self._caller, self._caller.scope_of(timeout), ttl) as lease:
             yield lease
 
     @needs_with
@@ -198,27 +198,18 @@ class AsyncClient(Options):
         crashed holder by `ttl`.  A loss does not interrupt the block: see `held` and `guard`.
         A `timeout` of 0 takes the lock only if it is free.
         """
-        async with await self.acquire(name, value, ttl=ttl, timeout=timeout) as lock:
+        async with await self._wait_for_lock(name, value, ttl, timeout) as lock:
             yield lock
 
     async def acquire(self, name: str, value: Value | None = None, *, ttl: float = 15,
                       timeout: float | None = None) -> AsyncLock:
         """Like `lock()`, but holds the lock until its `release()`."""
-        data = value_bytes(f"{socket.gethostname()} pid {os.getpid()}" if value is None else value)
-        scope = self._caller.scope._replace(lane=Lane.WATCH, deadline=monotonic() + (timeout or inf))
-        try:
-            if lock := await AsyncLock._acquire(self._caller, scope, name, data, ttl, waits=timeout != 0):
-                return lock
-        except TimeoutError:
-            if monotonic() < scope.deadline:  # from the program's signal handler
-                raise
-        raise TimeoutError(f"the lock {name!r} was not free within {timeout} s")
+        return await self._wait_for_lock(name, value, ttl, timeout)
 
-    async def try_lock(self, name: str, value: Value | None = None, *, ttl: float = 15) -> AsyncLock | None:
-        """Like `acquire()`, but returns None if the lock is taken."""
-        with suppress(TimeoutError):
-            return await self.acquire(name, value, ttl=ttl, timeout=0)
-        return None
+    async def try_lock(self, name: str, value: Value | None = None, *, ttl: float = 15,
+                       timeout: float | None = None) -> AsyncLock | None:
+        """Like `acquire()`, but returns None if the lock is taken.  `timeout` limits each request."""
+        return await self._contend(name, value, ttl, self._caller.scope_of(timeout), waits=False)
 
     def campaign(self, name: str, value: Value, *, ttl: float = 15,
                  timeout: float | None = None) -> AbstractAsyncContextManager[AsyncLock]:
@@ -227,7 +218,7 @@ class AsyncClient(Options):
 
     async def leader(self, name: str, *, timeout: float | None = None) -> Item | None:
         """Returns the item of an election's leader or a lock's holder, or None if there is none."""
-        queue, _ = await read_queue(self._caller, self._scope(timeout), name)
+        queue, _ = await read_queue(self._caller, self._caller.scope_of(timeout), name)
         return queue[0] if queue else None
 
     async def observe(self, name: str) -> AsyncGenerator[Item | None, None]:
@@ -240,12 +231,22 @@ class AsyncClient(Options):
                 yield queue[0] if queue else None
             await Watcher(self._caller, self._caller.scope, Prefix(f"{name}/")).next_change(revision)
 
-    def _scope(self, timeout: float | None) -> Scope:
-        scope = self._caller.scope
-        return scope if timeout is None else scope._replace(timeout=check_timeout(timeout))
+    async def _contend(self, name: str, value: Value | None, ttl: float, scope: Scope, waits: bool) -> AsyncLock | None:
+        data = value_bytes(f"{socket.gethostname()} pid {os.getpid()}" if value is None else value)
+        return await AsyncLock._acquire(self._caller, scope._replace(lane=Lane.WATCH), name, data, ttl, waits)
+
+    async def _wait_for_lock(self, name: str, value: Value | None, ttl: float, timeout: float | None) -> AsyncLock:
+        scope = self._caller.scope._replace(deadline=monotonic() + (timeout or inf))
+        try:
+            if lock := await self._contend(name, value, ttl, scope, waits=timeout != 0):
+                return lock
+        except TimeoutError:
+            if monotonic() < scope.deadline:  # from the program's signal handler
+                raise
+        raise TimeoutError(f"the lock {name!r} was not free within {timeout} s")
 
     def _reads(self, timeout: float | None) -> Reads:
-        return Reads(self._caller, self._scope(timeout))
+        return Reads(self._caller, self._caller.scope_of(timeout))
 
     async def _latest(self, key: str, timeout: float | None) -> Item | None:
         return (await self._reads(timeout).get(key, LINEARIZABLE))[0]
@@ -260,6 +261,20 @@ class AsyncClient(Options):
         except ConditionFailedError:
             await self._caller.runtime.pause(self._caller.scope, conflicts)
             return None
+
+
+def countdown(timeout: float | None) -> Callable[[], float | None]:
+    """Returns a function that gives the timeout for each request of an update."""
+    if timeout is None:
+        return lambda: None
+    end = monotonic() + check_timeout(timeout)
+
+    def left() -> float:
+        # A write with less time would only have an unknown outcome.
+        if (seconds := end - monotonic()) < timeout / 10:
+            raise UnavailableError(f"no success within {timeout:.3g} s: the update did not finish", "unavailable")
+        return seconds
+    return left
 
 
 def _text(prefix: str | Prefix) -> str:

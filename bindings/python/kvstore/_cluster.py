@@ -4,7 +4,7 @@ import threading
 from contextlib import closing, suppress
 from math import inf
 from time import monotonic
-from weakref import WeakSet
+from weakref import WeakKeyDictionary
 
 from ._errors import KvstoreError
 from ._http import Connection, Server
@@ -15,6 +15,7 @@ from ._settings import Settings, server_url
 LEARNED_SERVERS_MAX = 16
 IDLE_TIME_MAX, IDLE_EXTRA = 30, 128
 PROBE_INTERVAL, PROBE_TIMEOUT = 30, 1
+SHED_WATCHES, SHED_TIME = 4, 1
 
 
 class Cluster:
@@ -25,13 +26,14 @@ class Cluster:
         self.revision, self.heard_at = 1, -inf
         self.term = self.searched_term = 0
         self.latency = 0.0  # of the latest response
+        self.watches_paused_until = -inf
         self._settings, self._runtime, self._lifetime = settings, runtime, lifetime
         self._mutex = threading.RLock()
         self._learned: list[Server] = []
         self._distances: dict[Server, float] = {}
         self._probe_at = -inf
         self._is_closed = False
-        self._streams: WeakSet[Connection] = WeakSet()
+        self._streams: WeakKeyDictionary[Connection, bool] = WeakKeyDictionary()  # true for an open watch
 
     def connection(self, server: Server, limit: float) -> Connection:
         while True:
@@ -53,9 +55,18 @@ class Cluster:
             if connection.heard_at > idle[0].heard_at + IDLE_TIME_MAX or len(idle) > self._settings.concurrency + IDLE_EXTRA:
                 idle.pop(0).close()
 
-    def add_stream(self, connection: Connection) -> None:
+    def add_stream(self, connection: Connection, is_watch: bool) -> None:
         with self._mutex:
-            self._streams.add(connection)
+            self._streams[connection] = is_watch
+
+    def shed_watches(self) -> None:
+        """Frees descriptors for other requests.  The oldest watches end, and resume later."""
+        with self._mutex:
+            self.watches_paused_until = monotonic() + SHED_TIME
+            oldest = [stream for stream, is_watch in self._streams.items() if is_watch and not stream.error][:SHED_WATCHES]
+            self._streams.update(dict.fromkeys(oldest, False))
+        for stream in oldest:
+            stream.interrupt()
 
     def close(self) -> None:
         with self._mutex:
@@ -126,7 +137,7 @@ class Cluster:
         with (suppress(KvstoreError, OSError, ValueError, AttributeError),
               closing(self._runtime.connect(server, PROBE_TIMEOUT)) as connection):
             connection.send(f"GET {server.path}{self._settings.root}/health HTTP/1.1\r\n"
-                            f"Host: {server.authority}\r\n\r\n".encode())
+                            f"Host: {server.authority}\r\nUser-Agent: kvstore-python\r\n\r\n".encode())
             while not (connection.is_complete or connection.error):
                 await self._runtime.poll(scope, inf, [connection])
             health = json.loads(connection.take())

@@ -48,7 +48,10 @@ class Server:
     def dial(self, connection: "Connection", until: float) -> socket.socket:
         """Gives up when the connection is closed."""
         if self._connect:
-            return self._connect((self.host, self.port))
+            stream = self._connect((self.host, self.port))
+            with suppress(OSError):  # it need not be TCP
+                stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            return stream
         found = self._resolve(connection)
         failed_at = self.failed_at = {address: self.failed_at.get(address, 0) for _, address in found}
         *first, last = sorted(found, key=lambda entry: failed_at[entry[1]])

@@ -8,15 +8,13 @@ from ._call import Call, post
 from ._caller import Caller, logger
 from ._errors import KvstoreError, UnavailableError
 from ._scope import Lane, Scope, Signal
-from ._types import duration
+from ._types import Document, duration
 
 TRUSTED_SHARE = 0.9  # of the TTL; the rest allows for clock drift, and for the holder to stop
 
 
 class AsyncLease:
     """A lease that is renewed in the background.  Its end deletes the keys that were put with it."""
-
-    _keys_min = 0
 
     def __init__(self, caller: Caller, lease: int, ttl: float, sent: float) -> None:
         self.id = lease
@@ -75,19 +73,23 @@ class AsyncLease:
     async def _revoke(self) -> None:
         if not next(self._first_revocation, False):
             return
-        scope, deleted = self._caller.lingering, self._keys_min
+        scope = self._caller.lingering._replace(timeout=min(self._scope.timeout, self._ttl))
         call = Call("DELETE", f"/leases/{self.id}", is_write=True)
         try:
-            deleted = (await self._caller.run(call, scope._replace(timeout=min(scope.timeout, self._ttl))))["deleted"]
+            revoked = await self._caller.run(call, scope)
+            if self._was_held and not call.may_have_happened:
+                self._was_held = await self._was_intact(revoked, scope)
         except KvstoreError as error:
             if error.code == "lease_not_found":
-                deleted = -1
+                self._was_held &= call.may_have_happened
             elif error.code != "closed":
                 logger.warning("lease %d was not revoked, and will expire: %s", self.id, error)
         finally:
-            self._was_held &= deleted >= self._keys_min or call.may_have_happened
             self._caller.revocations.discard(self._begin_revocation)
             self._revoked.set()
+
+    async def _was_intact(self, revoked: Document, scope: Scope) -> bool:
+        return True
 
     async def _end_with(self, work: Callable[[], Awaitable[None]]) -> None:
         try:

@@ -7,10 +7,10 @@ from typing import Self
 from ._caller import LINGER, Caller
 from ._errors import CompactedError, KvstoreError, LeaseNotFoundError
 from ._leases import AsyncLease
-from ._reads import Reads
+from ._reads import Reads, at_revision
 from ._scope import Lane, Scope, Signal
 from ._txn import Condition, Key, Put
-from ._types import Item, Value, item_of
+from ._types import Document, Item, Value, item_of
 from ._watch import Watcher
 from ._writes import put_call, txn_call
 
@@ -18,7 +18,7 @@ from ._writes import put_call, txn_call
 class AsyncLock(AsyncLease):
     """A lock that is held, or an election that was won."""
 
-    _keys_min = 1
+    _was_first = False
     key: str
     """The holder's key."""
     fencing_token: int
@@ -30,10 +30,10 @@ class AsyncLock(AsyncLease):
         own = Key(self.key)
         return Condition((own.create_revision == self.fencing_token)._compares + (own.lease == self.id)._compares)
 
-    async def proclaim(self, value: Value) -> None:
+    async def proclaim(self, value: Value, *, timeout: float | None = None) -> None:
         """Replaces the value that `leader()` returns.  Raises `LeaseNotFoundError` if the lock is lost."""
         call = txn_call([self.guard], [Put(self.key, value, lease=self.id)], [])
-        if not (self.held and (await self._caller.run(call, self._caller.scope))["succeeded"]):
+        if not (self.held and (await self._caller.run(call, self._caller.scope_of(timeout)))["succeeded"]):
             raise LeaseNotFoundError(f"the lock {self.key!r} is no longer held", "lease_not_found")
 
     @classmethod
@@ -42,13 +42,13 @@ class AsyncLock(AsyncLease):
         """Returns None if the lock is taken, and `waits` is false."""
         while True:
             try:
-                lock, is_first = await cls._grant(caller, scope, ttl), False
+                lock = await cls._grant(caller, scope, ttl)
                 try:
                     caller.revocations.add(lock._begin_revocation)
-                    is_first = await lock._queue(scope, name, value, waits)
-                    return lock if is_first else None
+                    lock._was_first = await lock._queue(scope, name, value, waits)
+                    return lock if lock._was_first else None
                 finally:
-                    if is_first:
+                    if lock._was_first:
                         caller.revocations.discard(lock._begin_revocation)
                     else:
                         await caller.runtime.finish([lock._begin_revocation()], monotonic() + LINGER)
@@ -77,6 +77,14 @@ class AsyncLock(AsyncLease):
 
     def _owns(self, item: Item | None) -> bool:
         return item is not None and (item.create_revision, item.lease) == (self.fencing_token, self.id)
+
+    async def _was_intact(self, revoked: Document, scope: Scope) -> bool:
+        """The watch may not have reported the loss of the key yet."""
+        if not (revoked["deleted"] and self._was_first):
+            return False
+        with suppress(KvstoreError):
+            return self._owns((await Reads(self._caller, scope).get(self.key, at_revision(revoked["revision"] - 1)))[0])
+        return True
 
     async def _follow_queue(self, name: str, is_first: Signal) -> None:
         while True:

@@ -39,6 +39,7 @@ class Options(ABC):
             token_file: A file with the token.  The client follows its changes.
             concurrency: Further calls wait.  Watches and leases do not count.
             connect: Replaces `socket.create_connection((host, port))`, for example to use a tunnel.
+                The client adds TLS itself.
         """
         environment = os.environ if environment is None else environment
         servers = servers or environment.get("KVSTORE_SERVER") or "127.0.0.1:8081"

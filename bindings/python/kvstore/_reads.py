@@ -22,7 +22,7 @@ def key_path(key: str) -> str:
     return "/kv/" + key_bytes(key).decode("latin1").translate(_ESCAPED)
 
 
-def _at(revision: int) -> Document:
+def at_revision(revision: int) -> Document:
     """Any node that has reached a revision can serve it."""
     return {"revision": revision, "min_revision": revision, "consistency": "stale",
             "max_staleness": None}
@@ -52,13 +52,13 @@ class Reads:
             yield (page := await self.run(path, query))
             if not page["more"]:
                 return
-            query = query | _at(page["revision"]) | {"cursor": page["cursor"]}
+            query = query | at_revision(page["revision"]) | {"cursor": page["cursor"]}
 
     async def item(self, document: Document, revision: int) -> Item:
         """Fetches a value that was too large for its page or stream."""
         if document.get("value", "") is not None:
             return item_of(document, None, revision)
-        pieces = [piece async for piece in self.download(key_of(document), _at(revision))]
+        pieces = [piece async for piece in self.download(key_of(document), at_revision(revision))]
         return item_of(document, b"".join(pieces), revision)
 
     async def change(self, event: Document, revision: int) -> Change:
@@ -86,7 +86,7 @@ class Reads:
         while stalls < STALLS_MAX:
             call = Call("GET", key_path(key), query_of(query | {"raw": "true"}), streams=True)
             response = await self._caller.run(call, self._scope)
-            query, offset = _at(call.store_revision), 0
+            query, offset = at_revision(call.store_revision), 0
             try:
                 while piece := await self.piece(response):
                     offset += len(piece)

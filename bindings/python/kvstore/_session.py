@@ -1,5 +1,7 @@
 """The credential of a client: a token, or a password and its current session."""
+import threading
 from contextlib import suppress
+from copy import copy
 from math import inf
 from time import monotonic
 from typing import TYPE_CHECKING
@@ -7,8 +9,7 @@ from typing import TYPE_CHECKING
 from ._attempts import Attempts, unavailable
 from ._call import LOGIN, Call, post
 from ._errors import KvstoreError, UnauthenticatedError
-from ._runtime import Slots
-from ._scope import Scope
+from ._scope import Lane, Scope, Signal
 from ._settings import Secret
 
 if TYPE_CHECKING:
@@ -20,7 +21,9 @@ class Session:
         self._caller, self._user, self._secret = caller, user, secret
         self.follows_file = secret.follows_file
         self._token, self._renew_at = "", inf
-        self._turn = Slots(caller.runtime, 1)
+        self._mutex = threading.RLock()
+        self._login = Signal()  # the latest; its reason is its error
+        self._login_ends = -inf  # in case an interrupt kept it from starting
 
     async def token(self, call: Call, scope: Scope) -> str:
         if not self._user:
@@ -50,18 +53,38 @@ class Session:
         return self._token != rejected
 
     async def _shared_login(self, call: Call, scope: Scope) -> str:
-        try:
-            if not await self._turn.enter(call, scope, call.deadline):
+        """A login outlasts its caller, or callers with little time would never get a session."""
+        caller = self._caller
+        lifetime = (caller.lingering if scope.lane == Lane.REVOCATION else caller.scope)._replace(lane=scope.lane)
+        is_hurried = scope.timeout < lifetime.timeout
+        while not (token := self._token):
+            with self._mutex:
+                if is_own := self._login.is_set or monotonic() > self._login_ends:
+                    self._login = Signal()
+                    self._login_ends = monotonic() + lifetime.timeout if is_hurried else call.deadline
+                login, ends = self._login, self._login_ends
+            if is_own:
+                caller.runtime.spawn(self._log_in_for_all(lifetime, ends, login), may_block=True)
+            await caller.runtime.sleep(scope, inf if is_own and not is_hurried else call.deadline, login)
+            if not login.is_set:
                 raise unavailable(scope, "the login did not complete")
-            return self._token or await self._log_in(scope, call.deadline)
-        finally:
-            self._turn.leave(call)
+            # Another caller's login may have failed in a way that this one outlasts.
+            if login.reason and (is_own or isinstance(login.reason, UnauthenticatedError)):
+                raise copy(login.reason)
+        return token
 
-    async def _log_in(self, scope: Scope, deadline: float) -> str:
+    async def _log_in_for_all(self, scope: Scope, deadline: float, login: Signal) -> None:
+        try:
+            await self._log_in(scope, deadline)
+        except Exception as error:
+            login.set(error)
+        finally:
+            login.set()
+
+    async def _log_in(self, scope: Scope, deadline: float) -> None:
         call = post(LOGIN, {"user": self._user, "password": self._secret.text(max_age=0)}, deadline=deadline)
         session = await Attempts(self._caller, call, scope).run()
         self._renew_at, self._token = call.sent + session["ttl_ms"] / 1000 * 0.75, session["token"]
-        return str(session["token"])
 
     async def _renew(self) -> None:
         scope = self._caller.scope

@@ -4,7 +4,7 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing, closing, suppress
 from time import monotonic
 
-from ._call import Call, query_of
+from ._call import WATCH, Call, query_of
 from ._caller import Caller, logger
 from ._errors import CompactedError, KvstoreError
 from ._http import MIB, Connection
@@ -69,7 +69,7 @@ class Watcher:
         """Reads one connection.  The next one reports an error that persists."""
         heartbeat = duration(min(max(self._scope.timeout / 3, 0.1), 600))
         query = selector(self._keys) | {"from_revision": self._next, "origin": "true", "heartbeat": heartbeat}
-        call = Call("GET", "/watch", query_of(query), headers="Accept: application/x-ndjson\r\n", streams=True)
+        call = Call("GET", WATCH, query_of(query), headers="Accept: application/x-ndjson\r\n", streams=True)
         repeated, idle = self._delivered, 0
         with closing(await self._caller.run(call, self._scope)) as response:
             if awaited is None:  # only a new revision proves that this node has a leader

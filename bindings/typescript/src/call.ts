@@ -2,7 +2,7 @@ import { type KvstoreError, UnavailableError, UnknownOutcomeError } from "./erro
 import type { Source } from "./types.js";
 import { type Query, stringify, valueBytes } from "./wire.js";
 
-export const LOGIN = "/auth/login", SHARED = "/writes";
+export const LOGIN = "/auth/login", SHARED = "/writes", WATCH = "/watch";
 
 /** Calls wait only for those of their own lane. Those with one outlast refusals. */
 export type Lane = "watch" | "renewal" | "revocation";
@@ -58,7 +58,10 @@ export function revisionCall({ signal, lane, timeoutMs, deadline }: Partial<Call
 /** A second for each MiB. */
 export const transferMs = ({ body }: Call) => (ArrayBuffer.isView(body) ? body.length : body?.size ?? 0) * 1000 / 2 ** 20;
 
-export const isCheap = (call: Call) => transferMs(call) < 1000 && call.path !== LOGIN;
+export const hasSource = ({ body }: Call) => Boolean(body) && !ArrayBuffer.isView(body);
+
+/** An attempt may be late only because its source is slow. */
+export const isCheap = (call: Call) => transferMs(call) < 1000 && call.path !== LOGIN && !hasSource(call);
 
 export function unavailable(call: Call, reason: string): KvstoreError {
   return new UnavailableError(`no success within ${Math.round(call.timeoutMs!)} ms: ${reason}`, "unavailable");

@@ -1,5 +1,5 @@
 // Runs the calls of a client: their limits, their idempotency, and the end of the client.
-import { type Call, isCheap, revisionCall, transferMs, unknownOutcome } from "./call.js";
+import { type Call, hasSource, isCheap, revisionCall, transferMs, unknownOutcome, WATCH } from "./call.js";
 import { Cluster } from "./cluster.js";
 import { ConditionFailedError, KvstoreError, UnavailableError, UnknownOutcomeError } from "./errors.js";
 import { Failover } from "./failover.js";
@@ -33,7 +33,7 @@ export class Caller {
     this.session = settings.secret && new Session(this, settings.user, settings.secret);
     this.slots = {
       ordinary: new Slots(settings.concurrency), upload: new Slots(settings.concurrency), watch: new Slots(WATCH_CALLS_MAX),
-      renewal: new Slots(LEASE_CALLS_MAX), revocation: new Slots(LEASE_CALLS_MAX),
+      renewal: new Slots(LEASE_CALLS_MAX), revocation: new Slots(LEASE_CALLS_MAX), opening: new Slots(WATCH_CALLS_MAX),
     };
     this.downloads = new Slots(4 * settings.concurrency);
   }
@@ -73,8 +73,8 @@ export class Caller {
     call.deadline = performance.now() + (call.timeoutMs ??= this.settings.timeoutMs) + transferMs(call);
     const repeated = call.idempotencyKey?.includes(";") && call.idempotencyKey.match(/^(.+);revision=(\d+)$/);
     if (repeated) Object.assign(call, { idempotencyKey: repeated[1], revision: Number(repeated[2]), mayHaveHappened: true });
-    // The source of an upload may call this client.
-    const slots = this.slots[call.lane ?? (call.body && !ArrayBuffer.isView(call.body) ? "upload" : "ordinary")];
+    // Open watches must not wait for new ones, and the source of an upload may call this client.
+    const slots = this.slots[call.path === WATCH ? "opening" : call.lane ?? (hasSource(call) ? "upload" : "ordinary")];
     try {
       const turn = slots.enter(call, "it waited for earlier calls of this client");
       if (turn) await turn;

@@ -34,9 +34,13 @@ export class BaseClient {
     this.#read = { consistency: options.consistency, max_staleness: duration(options.maxStalenessMs) };
   }
 
-  /** Ends all calls, watches and views. Leases and locks that are still held will expire. */
-  close(): void {
-    this.#caller.close();
+  /**
+   * Ends all calls, watches and views. Leases and locks that are still held will expire.
+   * Await it before `process.exit()`, so that waiters can leave their queues.
+   */
+  close(): void;
+  close(): Promise<void> {
+    return this.#caller.close();
   }
 
   /** Closes it, for `await using`. It takes up to a second for waiters to leave their queues. */

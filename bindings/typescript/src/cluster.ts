@@ -5,6 +5,7 @@ import { parse } from "./wire.js";
 
 const LEARNED_SERVERS_MAX = 16;
 const PROBE_INTERVAL_MS = 30_000, PROBE_TIMEOUT_MS = 1000, UNREACHABLE = 1e9;
+const SHED_WATCHES = 4, SHED_MS = 1000;
 
 /** The order and state of the servers. */
 export class Cluster {
@@ -17,6 +18,9 @@ export class Cluster {
   searchedTerm = 0;
   /** That of the latest response. */
   latencyMs = 0;
+  /** The open ones, oldest first. */
+  readonly watches = new Set<Exchange>();
+  watchesPausedUntil = 0;
   readonly #learned: string[] = [];
   readonly #distances = new Map<string, number>();
   #probeAt = 0;
@@ -30,6 +34,15 @@ export class Cluster {
     this.servers.sort((a, b) => Number(a === server) - Number(b === server));
     this.#distances.delete(server);
     failed.distrust?.(since);
+  }
+
+  /** Frees descriptors for other requests. The oldest watches end, and resume later. */
+  shedWatches(): void {
+    this.watchesPausedUntil = performance.now() + SHED_MS;
+    for (const watch of [...this.watches].slice(0, SHED_WATCHES)) {
+      this.watches.delete(watch);
+      watch.abort();
+    }
   }
 
   promote(server: string): void {

@@ -1,5 +1,5 @@
 // Failover and safe retries of one call. docs/client-rules.md has the rules.
-import { type Call, isCheap, LOGIN, SHARED, transferMs, unavailable } from "./call.js";
+import { type Call, isCheap, LOGIN, SHARED, transferMs, unavailable, WATCH } from "./call.js";
 import type { Caller } from "./caller.js";
 import { ConditionFailedError, KvstoreError, UnavailableError } from "./errors.js";
 import type { Exchange, Reply } from "./platform.js";
@@ -60,7 +60,9 @@ export class Failover {
     this.#isPersistent = Boolean(call.lane) && caller.hasSucceeded;
     this.#isNear = Boolean(settings.readNearest) && call.method === "GET";
     this.#shareMs = Math.min(call.timeoutMs!, settings.timeoutMs) / 3 + transferMs(call);
-    this.#patienceMs = Math.min(this.#shareMs, isCheap(call) ? Math.max(PATIENCE_MS_MIN, 3 * cluster.latencyMs) : Infinity);
+    // A closing client waits only a second for its revocations.
+    const patienceMs = Math.max(PATIENCE_MS_MIN, 3 * cluster.latencyMs) / (call.lane === "revocation" ? 2 : 1);
+    this.#patienceMs = Math.min(this.#shareMs, isCheap(call) ? patienceMs : Infinity);
     this.#parallelMax = call.lane && caller.slots[call.lane].used > CROWD ? 1 : PARALLEL_MAX;
   }
 
@@ -120,6 +122,10 @@ export class Failover {
       this.#demote(attempt);
     }
     if (call.isDeserted) throw new KvstoreError("a caller has left", "closed");
+    if (call.path === WATCH && performance.now() < cluster.watchesPausedUntil) {
+      this.#nextAt = cluster.watchesPausedUntil;
+      return;
+    }
     if (this.#untried.length === 0) {
       this.#untried = this.#isNear ? await until(cluster.nearest(), call.signal) : cluster.servers.slice();
       if (this.#rounds++ > 0) call.seeksLeader = false;
@@ -182,6 +188,7 @@ export class Failover {
     this.#pending.delete(attempt);
     if ("error" in outcome) {
       if (outcome.error instanceof KvstoreError) throw outcome.error;
+      if (call.path !== WATCH && attempt.exchange.lackedDescriptor) caller.cluster.shedWatches();
       this.#abandon(attempt);
       return this.#note(attempt, new Retry(describe(outcome.error), ""));
     }

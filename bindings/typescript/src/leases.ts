@@ -2,7 +2,7 @@
 import type { Call, Lane } from "./call.js";
 import type { Caller } from "./caller.js";
 import { CompactedError, KvstoreError, LeaseNotFoundError, UnavailableError } from "./errors.js";
-import { Reads } from "./reads.js";
+import { at, Reads } from "./reads.js";
 import { childOf, onAbort, sleep, until } from "./signals.js";
 import { type Condition, key, op, type Txn, type TxnResult } from "./txn.js";
 import type { CallOptions, Item, Value } from "./types.js";
@@ -10,6 +10,9 @@ import { Watcher } from "./watch.js";
 
 // The rest of the TTL allows for clock drift, and for the holder to stop.
 const TRUSTED_SHARE = 0.9;
+
+/** @internal */
+type Revoked = { deleted: number; revision: number };
 
 /** A lease that is renewed in the background. Its end deletes the keys that were put with it. */
 export class Lease {
@@ -70,7 +73,7 @@ export class Lease {
     const { settings, leaving } = this.#caller, timeoutMs = Math.min(this.#ttlMs, settings.timeoutMs);
     const call: Call = { method: "DELETE", path: `/leases/${this.id}`, timeoutMs, lane: "revocation", lingers: true, isWrite: true };
     leaving.add(this);
-    const isGone = await this.#caller.run<{ deleted: number }>(call).then(({ deleted }) => !deleted && this instanceof Lock, (error) => {
+    const isGone = await this.#caller.run<Revoked>(call).then((revoked) => this.hadLostKey(this.#caller, revoked), (error) => {
       if (error.code === "lease_not_found") return true;
       this.#revocation = undefined;
       if (error.code !== "closed") settings.warn(`lease ${this.id} was not revoked, and will expire: ${error.message}`);
@@ -79,6 +82,11 @@ export class Lease {
     leaving.delete(this);
     this.#mayHaveRevoked ||= call.mayHaveHappened;
     this.#wasGone = isGone && !this.#mayHaveRevoked;
+  }
+
+  /** @internal */
+  protected async hadLostKey(_caller: Caller, _revoked: Revoked): Promise<boolean> {
+    return false;
   }
 
   /** @internal */
@@ -117,6 +125,7 @@ type Transact = (txn: Txn, options: CallOptions) => Promise<TxnResult>;
 export class Lock extends Lease {
   #own!: Item;
   #transact!: Transact;
+  #wasFirst = false;
 
   /** The holder's key. */
   get key(): string {
@@ -147,7 +156,13 @@ export class Lock extends Lease {
     const first = new Promise<void>((onFirst) => this.endWith(this.#follow(caller, name, onFirst)));
     if (waits) await until(first, this.signal);
     if (!this.held) throw this.signal.reason;
-    return true;
+    return (this.#wasFirst = true);
+  }
+
+  /** @internal The watch may not have reported it yet. */
+  protected override async hadLostKey(caller: Caller, { deleted, revision }: Revoked): Promise<boolean> {
+    if (!deleted || !this.#wasFirst) return !deleted;
+    return new Reads(caller, undefined, "revocation").get(this.key, at(revision - 1)).then(({ items }) => !this.#owns(items[0]), () => false);
   }
 
   #owns(item?: Item): boolean {

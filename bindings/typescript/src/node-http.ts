@@ -1,8 +1,11 @@
 // The transport for Node.js. Its fetch() cannot use client certificates, and costs more CPU.
+import { randomUUID } from "node:crypto";
 import dns from "node:dns";
+import { closeSync, openSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import type { LookupFunction, Socket } from "node:net";
+import { devNull } from "node:os";
 import { Readable } from "node:stream";
 import { urlToHttpOptions } from "node:url";
 
@@ -89,6 +92,7 @@ class Server {
 class NodeExchange implements Exchange {
   readonly reply: Promise<Reply>;
   mayHaveBeenSent: boolean;
+  lackedDescriptor = false;
   #socket?: Socket;
   #address?: string;
   #node: unknown;
@@ -102,6 +106,7 @@ class NodeExchange implements Exchange {
       response.on("end", () => this.#socket?.destroyed === false && server.idle.set(this.#socket, { heardAt: performance.now(), node }));
       resolve(replyOf(response));
     }));
+    request.on("error", (error) => (this.lackedDescriptor = !this.mayHaveBeenSent && lacksDescriptors(error)));
     request.on("socket", (socket) => {
       const onConnect = () => ([this.mayHaveBeenSent, this.#address] = [true, socket.remoteAddress]);
       this.#node = server.idle.get(socket)?.node;
@@ -122,6 +127,22 @@ class NodeExchange implements Exchange {
   }
 }
 
+function lacksDescriptors({ code }: NodeJS.ErrnoException): boolean {
+  try {
+    closeSync(openSync(devNull, "r")); // a failed name lookup does not give this cause
+  } catch (error) {
+    ({ code } = error as NodeJS.ErrnoException);
+  }
+  return code === "EMFILE" || code === "ENFILE";
+}
+
+const contextIds = new WeakMap<object, string>();
+
+/** An agent names its pools and sessions after this option, but ignores the context itself. */
+function idOf(context: object): string {
+  return contextIds.get(context) ?? contextIds.set(context, randomUUID()).get(context)!;
+}
+
 function forgetOnClose(server: Server, socket: Socket): void {
   socket.once("close", () => server.idle.delete(socket));
 }
@@ -137,9 +158,10 @@ export function nodeTransport(settings: Settings): Transport {
     const server = servers.get(url) ?? servers.set(url, new Server(url)).get(url)!;
     const { protocol, hostname, port, path } = server.url, isTls = protocol === "https:";
     if (body && !ArrayBuffer.isView(body)) headers["Content-Length"] = String(body.size);
-    const options = {
+    const secureContext = contexts(), options = {
       protocol, hostname, port, path: path === "/" ? target : path + target, method, headers, lookup: server.lookup,
-      agent: settings.agent as http.Agent ?? (isTls ? secure : plain), secureContext: contexts(),
+      agent: settings.agent as http.Agent ?? (isTls ? secure : plain), secureContext,
+      sessionIdContext: settings.agent && secureContext && idOf(secureContext),
     };
     const request = (isTls ? https : http).request(options), exchange = new NodeExchange(server, request);
     if (!body || ArrayBuffer.isView(body)) {

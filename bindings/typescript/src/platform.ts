@@ -23,6 +23,8 @@ export interface Exchange {
   mayHaveBeenSent: boolean;
   /** The platform may have sent the request again after losing a response. */
   mayRepeat?: boolean;
+  /** It has failed while the process could open no further file. */
+  lackedDescriptor?: boolean;
   /** Also closes its connection, if possible. */
   abort(): void;
   /** Closes the idle connections to its server, except those on which another node has responded since. */

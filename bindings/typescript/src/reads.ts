@@ -1,5 +1,5 @@
 // Reads that take several requests: lists, histories and downloads.
-import { type Call, type Lane, revisionCall } from "./call.js";
+import { type Call, type Lane, revisionCall, WATCH } from "./call.js";
 import type { Caller } from "./caller.js";
 import { KvstoreError, UnavailableError } from "./errors.js";
 import type { Stream } from "./failover.js";
@@ -11,7 +11,7 @@ export const LINEARIZABLE = { consistency: "linearizable" };
 const STALLS_MAX = 5;
 
 /** Any node that has reached a revision can serve it. */
-const at = (revision: number): Query =>
+export const at = (revision: number): Query =>
   ({ revision, min_revision: revision, consistency: "stale", max_staleness: undefined });
 
 /** The body of an open response. */
@@ -26,6 +26,7 @@ class Body {
   async* pieces(): AsyncGenerator<Uint8Array> {
     const { caller, call, stream: { exchange, reply } } = this, source = reply.pieces(), abort = () => exchange.abort();
     const removers = [onAbort(call.signal, abort), onAbort(caller.closed, abort)];
+    if (call.path === WATCH) caller.cluster.watches.add(exchange);
     try {
       for (;;) {
         const timer = setTimeout(abort, caller.settings.timeoutMs), step = await source.next().catch(() => undefined);
@@ -38,6 +39,7 @@ class Body {
       }
     } finally {
       for (const remove of removers) remove();
+      caller.cluster.watches.delete(exchange);
       if (!this.isComplete) abort();
     }
   }

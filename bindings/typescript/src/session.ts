@@ -1,13 +1,13 @@
-import { type Call, LOGIN, post } from "./call.js";
+import { type Call, LOGIN, post, unavailable } from "./call.js";
 import type { Caller } from "./caller.js";
 import { UnauthenticatedError } from "./errors.js";
 import { Failover } from "./failover.js";
 import type { Secret } from "./options.js";
-import { pause, Slots } from "./signals.js";
+import { msUntil, pause, until } from "./signals.js";
 
 /** The credential of a client: a token, or a password and its current session. */
 export class Session {
-  readonly #turn = new Slots(1);
+  #login?: Promise<string>;
   #token = "";
   #renewAt = Infinity;
 
@@ -42,17 +42,23 @@ export class Session {
     return this.#token !== rejected;
   }
 
+  /** A login outlasts its caller, or callers with little time would never get a session. */
   async #sharedLogin(call: Call): Promise<string> {
-    await this.#turn.enter(call, "the login did not complete");
-    try {
-      return this.#token || await this.#logIn(call);
-    } finally {
-      this.#turn.leave();
+    while (this.#login) {
+      try {
+        return await until(until(this.#login, AbortSignal.timeout(msUntil(call.deadline!))), call.signal);
+      } catch (error) {
+        // Another caller's login may have failed in a way that this one outlasts.
+        if (error instanceof UnauthenticatedError) throw error;
+        this.caller.checkRunning(call);
+        if (performance.now() >= call.deadline! - 1) throw unavailable(call, "the login did not complete");
+      }
     }
+    return this.#token || until(this.#login = this.#logIn(call).finally(() => (this.#login = undefined)), call.signal);
   }
 
-  async #logIn({ signal, lane, lingers, timeoutMs, deadline }: Partial<Call>): Promise<string> {
-    const call = post(LOGIN, { user: this.user, password: this.secret.text(0) }, { signal, lane, lingers, timeoutMs, deadline });
+  async #logIn({ lane, lingers, timeoutMs, deadline }: Partial<Call>): Promise<string> {
+    const call = post(LOGIN, { user: this.user, password: this.secret.text(0) }, { lane, lingers, timeoutMs, deadline });
     const session = await new Failover(this.caller, call).run<{ token: string; ttl_ms: number }>();
     this.#renewAt = call.sent! + session.ttl_ms * 0.75;
     return (this.#token = session.token);

@@ -38,6 +38,9 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   });
 }
 
+/** Returns a valid delay for a timer. */
+export const msUntil = (time: number) => Math.min(Math.max(Math.ceil(time - performance.now()), 0), TIMER_MS_MAX);
+
 export const backoffMs = (attempt: number) => (0.5 + Math.random() / 2) * Math.min(50 * 2 ** attempt, 500);
 
 export const pause = (attempt: number, signal?: AbortSignal) => sleep(backoffMs(attempt), signal);
@@ -88,8 +91,7 @@ export class Slots {
         this.#waiters.delete(admit);
       };
       const admit = () => resolve(end()), refuse = (error: unknown) => [end(), reject(error)];
-      const leftMs = Math.min(Math.max(Math.ceil(call.deadline! - performance.now()), 0), TIMER_MS_MAX);
-      const timer = setTimeout(() => refuse(unavailable(call, reason)), leftMs);
+      const timer = setTimeout(() => refuse(unavailable(call, reason)), msUntil(call.deadline!));
       const remove = onAbort(call.signal, () => refuse(call.signal?.reason));
       this.#waiters.add(admit);
     });

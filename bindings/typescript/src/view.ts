@@ -27,7 +27,10 @@ export class View {
     this.#watcher = new Watcher(caller, { prefix }, this.#lifetime.signal);
     this.#replace(first);
     onAbort(this.#lifetime.signal, () => this.#notify());
-    this.#follow(caller, prefix).catch((error) => this.#lifetime.abort(error));
+    this.#follow(caller, prefix).catch((error) => {
+      if (!this.#lifetime.signal.aborted) caller.settings.logger?.warn(`the view of ${JSON.stringify(prefix)} has stopped: ${error.message}`);
+      this.#lifetime.abort(error);
+    });
   }
 
   /** The revision of the latest change, or of the latest complete read. */

@@ -1,3 +1,4 @@
+import { WATCH } from "./call.js";
 import type { Caller } from "./caller.js";
 import { CompactedError } from "./errors.js";
 import { Reads } from "./reads.js";
@@ -57,7 +58,7 @@ export class Watcher {
   async* #follow(awaited?: number): AsyncGenerator<Change> {
     const heartbeat = duration(Math.min(Math.max(this.caller.settings.timeoutMs / 3, 100), 600_000));
     const query = { ...selector(this.keys), from_revision: this.#next, origin: true, heartbeat };
-    const body = await this.#reads.open("/watch", query, "application/x-ndjson");
+    const body = await this.#reads.open(WATCH, query, "application/x-ndjson");
     awaited ??= body.revision + 1; // only a new revision proves that this node has a leader
     if (body.revision >= awaited) this.setConnected(true);
     let repeated = this.#delivered, idle = 0;
