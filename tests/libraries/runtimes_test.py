@@ -8,7 +8,8 @@ from languages import build, environment
 
 def check(language, code, printed=""):
     with Cluster() as cluster:
-        command = build(language, FRAMES[language.replace("java", "type")] % code, cluster.dir / "program")
+        frame = "%s" if code.startswith("package") else FRAMES[language.replace("java", "type")]
+        command = build(language, frame % code, cluster.dir / "program")
         done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT,
                               env=environment(SERVER=f"localhost:{cluster[0].http_port}"))
         equal((done.returncode, done.stdout, done.stderr), (0, printed, ""))
@@ -113,6 +114,38 @@ with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(kvstore.Una
 """)
 
 
+def test_python_limits_an_update():
+    check("python", """
+import pytest
+with pytest.raises(kvstore.UnavailableError, match="within 0.5 s"):
+    kv.update("a", lambda _: kv.put("a", "a conflict").value, timeout=0.5)
+""")
+
+
+def test_python_passes_on_the_timeout_of_a_program():
+    check("python", """
+import pytest, sys
+def interrupt(frame, *_):
+    if frame.f_code.co_name == "_grant":
+        raise TimeoutError("mine")
+with pytest.raises(TimeoutError, match="mine"):
+    sys.settrace(interrupt)
+    kv.try_lock("job")
+""")
+
+
+def test_python_lets_a_subclass_define_acquire():
+    check("python", """
+import asyncio
+class Own(kvstore.AsyncClient):
+    async def acquire(self):
+        async with self.lock("job") as lock:
+            print(lock.held)
+        await self.close()
+asyncio.run(Own().acquire())
+""", "True\n")
+
+
 def test_python_keeps_plain_objects():
     check("python", """
 import dataclasses, pickle
@@ -174,9 +207,51 @@ await Promise.all(Array.from({ length: 300 }, (_, i) => kv.upload(`b${i}`, { siz
 """)
 
 
+def test_node_reads_a_slow_source_once():
+    check("javascript", """
+import { setTimeout } from "node:timers/promises";
+const incoming = (async function* () {
+  for (let i = 0; i < 5; i++) yield await setTimeout(400, new Uint8Array(1));
+})();
+await kv.upload("a", { size: 5, stream: () => incoming });
+""")
+
+
+def test_node_awaits_the_close():
+    check("javascript", """
+import assert from "node:assert";
+const other = new Client(), lock = await kv.lock("job");
+const ended = assert.rejects(other.lock("job"));
+while (await kv.count("job/") < 2);
+assert(other.close() instanceof Promise);
+await Promise.all([ended, lock.release()]);
+""")
+
+
 def test_node_refuses_unknown_options():
     check("javascript", """
 import assert from "node:assert";
 assert.throws(() => op.put("a", "", { ifAbsent: true }), /ifAbsent/);
 await assert.rejects(kv.put("a", "", { ttl: 5 }), /ttlMs/);
 """)
+
+
+def test_go_dials_as_net_http_does():
+    check("go", """package main
+import ("context"; "fmt"; "net"; "net/http"; "net/http/httptrace"; "os"; "strings"; "kvstore.internal/kvstore")
+type named struct{ next http.RoundTripper }
+func (t named) RoundTrip(r *http.Request) (*http.Response, error) { r.Host = "localhost"; return t.next.RoundTrip(r) }
+func main() {
+    server := os.Getenv("KVSTORE_SERVER")
+    ctx := httptrace.WithClientTrace(context.Background(), &httptrace.ClientTrace{
+        GotConn: func(info httptrace.GotConnInfo) { fmt.Print(info.Reused, " ") },
+        GotFirstResponseByte: func() { fmt.Print("byte ") }})
+    kv, _ := kvstore.New(kvstore.Config{Servers: []string{strings.TrimPrefix(server, "localhost")},
+        WrapTransport: func(next http.RoundTripper) http.RoundTripper { return named{next} }})
+    fmt.Println(kv.Count(ctx, ""))
+    kv, _ = kvstore.New(kvstore.Config{Servers: []string{"stuck:1", server}, Dial: func(_ context.Context, network, address string) (net.Conn, error) {
+        if address == "stuck:1" { select {} }
+        return net.Dial(network, address)
+    }})
+    fmt.Println(kv.Count(context.Background(), ""))
+}""", "false byte 0 <nil>\n0 <nil>\n")

@@ -9,6 +9,7 @@ import queue
 import re
 import signal
 import subprocess
+import threading
 import tomllib
 import traceback
 from concurrent.futures import ThreadPoolExecutor
@@ -96,8 +97,19 @@ class Scenario(contextlib.ExitStack):
         for node in self.cluster.nodes:
             node.resume()
 
-    def step_delay(self, seconds):
-        self.proxies.delay = seconds * OVERHEAD
+    def step_delay(self, seconds, on=""):
+        self.proxies.delay, self.proxies.delay_on = seconds * OVERHEAD, on
+
+    def step_traffic(self, key):
+        def write():
+            while not done.wait(0.05):
+                with contextlib.suppress(OSError):
+                    self.cluster[0].http("PUT", f"/api/v1/kv/{key}", "x")
+
+        done, writer = threading.Event(), threading.Thread(target=write)
+        writer.start()
+        self.callback(writer.join)
+        self.callback(done.set)
 
     def step_freeze(self, text):
         self.node_of(text).pause()
@@ -190,6 +202,10 @@ def test_cpp():
 
 def test_balanced_python():
     run_all("python", is_balanced=True)
+
+
+def test_balanced_asyncio():
+    run_all("asyncio", is_balanced=True)
 
 
 def test_balanced_go():

@@ -8,9 +8,18 @@ import tempfile
 from pathlib import Path
 
 from harness import BUILD, equal, wait_for
-from languages import Driver
+from languages import Driver, build, run
 
 from cluster.security.accounts import ok, secured
+
+SHARED_AGENT = """
+import assert from "node:assert";
+import { Agent } from "node:https";
+import { Client } from "kvstore-client";
+const agent = new Agent({ keepAlive: true });
+await new Client({ tls: "root", agent }).get("secret");
+await assert.rejects(new Client({ tls: "app", agent }).get("secret"), { code: "permission_denied" });
+"""
 
 
 def check(language):
@@ -26,6 +35,8 @@ def check(language):
             (key := folder / "key").write_text(f"\ufeff\r\n {ok(node, 'POST', '/auth/keys', {})['key']} \r\n")
             with Driver(language, SERVER=server, TLS=folder / "app", TOKEN_FILE=key) as driver:
                 driver.call("put", key="app/a", value="1")
+            if language == "typescript":
+                run(folder, *build("javascript", SHARED_AGENT, folder / "program"), KVSTORE_SERVER=server)
             with Driver(language, 1, SERVER=f"https://{server}") as driver:
                 assert "certificate" in failure(driver)
             with Driver(language, 6, SERVER=server, TLS=folder / "app") as driver:

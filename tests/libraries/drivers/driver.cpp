@@ -215,6 +215,8 @@ class Driver {
     if (s.call == "wait_lost") return lock_->wait_lost(1h) && !lock_->is_held();
     if (s.call == "proclaim") return must(client_.proclaim(lock_->holder, s.value)).revision != 0;
     if (s.call == "put_lock_key") return must(client_.put(lock_->holder.key, s.value)).revision;
+    if (s.call == "put_with_lease")
+      return must(client_.put(s.key, s.value, {}, {lock_->id(), {}})).revision;
     if (s.call == "guarded_put") {
       return must(client_.txn({lock_->holder.guard(), {kv::Operation::put(s.key, s.value)}, {}}))
           .succeeded;

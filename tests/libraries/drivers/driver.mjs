@@ -87,6 +87,12 @@ const calls = {
   lock: async ({ key, value, ttl }) => (lock = await kv.campaign(key, value, { ttlMs: ttl * 1000 })).fencingToken,
   guarded_put: async ({ key, value }) => (await kv.txn({ if: [lock.guard], then: [op.put(key, value)] })).succeeded,
   put_lock_key: async ({ value }) => (await kv.put(lock.key, value)).modRevision,
+  put_with_lease: async ({ key, value }) => (await kv.put(key, value, { lease: lock.id })).modRevision,
+  refusals: async ({ key, count }) => (await Promise.allSettled(Array.from({ length: count }, () => kv.get(key))))
+    .filter(({ reason }) => reason instanceof UnauthenticatedError).length,
+  crowd({ key, count }) {
+    for (let i = 0; i < count; i++) kv.watch(key).next();
+  },
   get_within: ({ key, count }) => kv.get(key, { signal: AbortSignal.timeout(count) }).then(Boolean, String),
   burst: async ({ key, count }) =>
     new Set(await Promise.all(Array.from({ length: count }, async (_, i) => (await kv.put(key + i, "x")).modRevision))).size,

@@ -183,6 +183,15 @@ def run(call, key, value, revision, count, ttl):
             return kv.txn(when=[lock.guard], then=[Put(key, value)]).succeeded
         case "put_lock_key":
             return kv.put(lock.key, value).mod_revision
+        case "put_with_lease":
+            return kv.put(key, value, lease=lock.id).mod_revision
+        case "refusals":
+            with ThreadPoolExecutor(count) as pool:
+                gets = [pool.submit(kv.get, key) for _ in range(count)]
+            return sum(isinstance(get.exception(), kvstore.UnauthenticatedError) for get in gets)
+        case "crowd":
+            for _ in range(count):
+                threading.Thread(target=lambda: next(iter(kv.watch(key))), daemon=True).start()
         case "get_within":
             return get_within(key, count / 1000)
         case "burst":

@@ -224,6 +224,24 @@ func inBackground(s step, key string, value []byte) any {
 		return must(kv.Txn(ctx, kvstore.Txn{If: []kvstore.Condition{lock.Guard()}, Then: []kvstore.Op{kvstore.Put(key, nil)}})).Succeeded
 	case "put_lock_key":
 		return must(kv.Put(ctx, lock.Key, value)).ModRevision
+	case "put_with_lease":
+		return must(kv.Put(ctx, key, value, kvstore.WithLease(lock.ID))).ModRevision
+	case "refusals":
+		failures, refused := make(chan error), 0
+		for range s.Count {
+			go func() { _, err := kv.Get(ctx, key); failures <- err }()
+		}
+		for range s.Count {
+			if errors.Is(<-failures, kvstore.ErrUnauthenticated) {
+				refused++
+			}
+		}
+		return refused
+	case "crowd":
+		for range s.Count {
+			go collect(kv.Watch(ctx, kvstore.Key(key)), showChange, 1)
+		}
+		return true
 	case "close_waiter":
 		other := must(kvstore.New(kvstore.Config{}))
 		defer other.Close()
