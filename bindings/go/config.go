@@ -119,7 +119,7 @@ func (c *Config) variable(name string) string {
 func (c *Config) secret(s *secret, name, text, path string) (_ string, err error) {
 	s.isToken = name == "TOKEN"
 	if path = cmp.Or(path, c.variable(name+"_FILE")); text == "" && path != "" {
-		err = s.open(path)
+		err = s.open(pathOf(path))
 	} else {
 		err = s.set(cmp.Or(text, c.variable(name)))
 	}

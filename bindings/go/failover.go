@@ -49,13 +49,15 @@ func (c *Client) tryServers(ctx context.Context, call *call, result any) error {
 		isNear:       c.config.ReadNearest && call.method == "GET",
 		share:        min(call.timeout, c.config.Timeout)/3 + call.transferTime()}
 	_, f.streams = result.(*stream)
-	if f.patience = f.share; call.isCheap() {
-		patience := max(patienceMin, 3*c.cluster.lastLatency())
-		if laneOf(ctx) == revocationLane { // a closing client waits only a second for it
-			patience /= 2
-		}
-		f.patience = min(f.share, patience)
+	switch f.patience = max(patienceMin, 3*c.cluster.lastLatency()); {
+	case call.path == loginPath: // which is expensive to repeat
+		f.patience *= 2
+	case laneOf(ctx) == revocationLane: // a closing client waits only a second for it
+		f.patience /= 2
+	case !call.isCheap():
+		f.patience = f.share
 	}
+	f.patience = min(f.patience, f.share)
 	if f.parallelMax = parallelMax; laneOf(ctx) >= renewalLane && len(c.slots[laneOf(ctx)]) > crowd {
 		f.parallelMax = 1
 	}

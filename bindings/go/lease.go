@@ -72,14 +72,13 @@ func (l *Lease) Release() error {
 	var result struct{ Deleted, Revision int64 }
 	revoke := &call{method: "DELETE", path: "/leases/" + decimal(l.ID), timeout: min(l.ttl, l.client.config.Timeout),
 		lingers: true, isWrite: true, mayHaveHappened: l.mayHaveRevoked}
-	ctx := inLane(context.Background(), revocationLane)
-	err := l.client.run(ctx, revoke, &result)
+	err := l.client.run(inLane(context.Background(), revocationLane), revoke, &result)
 	if l.mayHaveRevoked = revoke.mayHaveHappened; err != nil && !errors.Is(err, ErrLeaseNotFound) {
 		return err
 	}
 	l.isRevoked = true
 	lock := l.lock.Load()
-	l.wasGone.Store(!l.mayHaveRevoked && (err != nil || lock != nil && (result.Deleted == 0 || lock.hadLostKey(ctx, result.Revision-1))))
+	l.wasGone.Store(!l.mayHaveRevoked && (err != nil || lock != nil && lock.hadLostKey(result.Deleted, result.Revision, revoke.timeout)))
 	return nil
 }
 

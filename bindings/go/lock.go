@@ -12,6 +12,8 @@ import (
 	"time"
 )
 
+const oneRevisionKeysMax = 1000 // a larger revocation may take several revisions
+
 // Lock is a lock that is held, or an election that was won. Do the protected work with
 // [Lease.Context], and end it with [Lease.Release].
 type Lock struct {
@@ -119,9 +121,14 @@ func (l *Lock) owns(item Item) bool {
 	return item.CreateRevision == l.FencingToken && item.Lease == l.ID
 }
 
-// hadLostKey finds a loss that the watch has not reported yet.
-func (l *Lock) hadLostKey(ctx context.Context, revision int64) bool {
-	item, _, err := l.client.get(ctx, l.Key, pinned(url.Values{}, revision))
+// hadLostKey takes the result of the revocation, and finds a loss that the watch has not reported yet.
+func (l *Lock) hadLostKey(deleted, revision int64, timeout time.Duration) bool {
+	if deleted == 0 || deleted > oneRevisionKeysMax {
+		return deleted == 0
+	}
+	ctx, cancel := context.WithTimeout(inLane(context.Background(), revocationLane), timeout)
+	defer cancel()
+	item, _, err := l.client.get(ctx, l.Key, pinned(url.Values{}, revision-1))
 	return errors.Is(err, ErrNotFound) || err == nil && !l.owns(item)
 }
 

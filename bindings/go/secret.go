@@ -27,7 +27,10 @@ func (s *secret) load(path string) error {
 	isLineEnd := func(r rune) bool { return r == '\r' || r == '\n' }
 	for _, line := range strings.FieldsFunc(strings.TrimPrefix(string(data), "\ufeff"), isLineEnd) {
 		if strings.TrimSpace(line) != "" && utf8.Valid(data) {
-			return s.set(line)
+			if err := s.set(line); err != nil {
+				return fmt.Errorf("%w (in %s)", err, path)
+			}
+			return nil
 		}
 	}
 	return invalid("the credential in %s is empty or not UTF-8", path)
@@ -41,6 +44,18 @@ func (s *secret) set(value string) error {
 	}
 	s.value = value
 	return nil
+}
+
+// pathOf follows "Paths" in docs/input-formats.md, for variables that no shell has expanded.
+func pathOf(name string) string {
+	if _, err := os.Stat(name); err == nil {
+		return name
+	}
+	name = strings.TrimSuffix(name, "\r")
+	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(name, "~/") {
+		return home + name[1:]
+	}
+	return name
 }
 
 func (s *secret) open(path string) error {

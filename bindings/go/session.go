@@ -12,9 +12,10 @@ const loginPath = "/auth/login"
 
 type session struct {
 	sync.Mutex
-	token   string
-	renewAt time.Time
-	login   *login // in progress
+	token            string
+	renewAt          time.Time
+	login            *login // in progress
+	rejectedPassword string
 }
 
 type login struct {
@@ -60,16 +61,23 @@ func (c *Client) token(ctx context.Context, parent *call) (string, error) {
 		}
 		return token, nil
 	}
-	password := c.secret.text(0)
 	token, err := c.sharedLogin(ctx, parent)
 	// The file may be about to change. Repeating a wrong password would lock the user out.
 	waits := errors.Is(err, ErrUnauthenticated) && laneOf(ctx) != ordinaryLane && c.hasSucceeded.Load() && c.secret.followsFile()
 	for waits && time.Now().Before(parent.deadline) && ctx.Err() == nil && c.lifetime.Err() == nil {
-		if pause(ctx, 2); c.secret.text(0) != password {
+		if pause(ctx, 2); !c.isPasswordRejected() {
 			return c.sharedLogin(ctx, parent)
 		}
 	}
 	return token, err
+}
+
+// isPasswordRejected is true if there is no session, and another login would fail too.
+func (c *Client) isPasswordRejected() bool {
+	password := c.secret.text(0)
+	c.session.Lock()
+	defer c.session.Unlock()
+	return c.session.token == "" && c.session.rejectedPassword == password
 }
 
 func (c *Client) sharedLogin(ctx context.Context, parent *call) (string, error) {
@@ -87,7 +95,7 @@ func (c *Client) sharedLogin(ctx context.Context, parent *call) (string, error) 
 			return "", parent.unavailable("the login did not complete")
 		}
 		// Another caller's login may have failed in a way that this one outlasts.
-		if l.err == nil || isOwn || errors.Is(l.err, ErrUnauthenticated) {
+		if l.err == nil || isOwn || errors.Is(l.err, ErrUnauthenticated) && c.isPasswordRejected() {
 			return l.token, l.err
 		}
 	}
@@ -108,7 +116,7 @@ func (c *Client) joinLogin(ctx context.Context, parent *call) (l *login, isOwn b
 	}
 	limits := new(call).within(parent)
 	if limits.hasContextDeadline = false; parent.hasContextDeadline && time.Until(parent.deadline) < c.config.Timeout {
-		limits.timeout, limits.deadline = c.config.Timeout, time.Now().Add(c.config.Timeout)
+		limits.deadline = time.Now().Add(c.config.Timeout)
 	}
 	s.login = l
 	go func() {
@@ -126,12 +134,17 @@ func (c *Client) logIn(ctx context.Context, parent *call) (string, error) {
 		Token string
 		TTL   int64 `json:"ttl_ms"`
 	}
-	login := post(loginPath, map[string]string{"user": c.config.User, "password": c.secret.text(0)}).within(parent)
-	if err := c.tryServers(ctx, login, &result); err != nil {
-		return "", err
-	}
+	password := c.secret.text(0)
+	login := post(loginPath, map[string]string{"user": c.config.User, "password": password}).within(parent)
+	err := c.tryServers(ctx, login, &result)
 	c.session.Lock()
 	defer c.session.Unlock()
+	if errors.Is(err, ErrUnauthenticated) {
+		c.session.rejectedPassword = password
+	}
+	if err != nil {
+		return "", err
+	}
 	c.session.token = result.Token
 	c.session.renewAt = login.sent.Add(time.Duration(result.TTL) * time.Millisecond / 4 * 3)
 	return result.Token, nil

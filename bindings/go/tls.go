@@ -18,7 +18,7 @@ func tlsSource(config Config) (func() (*tls.Config, error), error) {
 	if config.TLSDir == "" {
 		return func() (*tls.Config, error) { return cmp.Or(config.TLS.Clone(), &tls.Config{}), nil }, nil
 	}
-	folder, err := filepath.Abs(config.TLSDir)
+	folder, err := filepath.Abs(pathOf(config.TLSDir))
 	if err == nil {
 		_, err = loadTLS(folder)
 	}

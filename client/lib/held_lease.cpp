@@ -11,6 +11,8 @@ namespace {
 
 // How long a caller that has given up waits for its revocation.
 constexpr std::chrono::seconds kLinger{1};
+// A larger revocation may take several revisions.
+constexpr uint64_t kOneRevisionKeysMax = 1000;
 
 }  // namespace
 
@@ -69,7 +71,8 @@ class HeldLease::Keeper {
 
   // The watch may not have reported the loss of the lock's key yet.
   bool had_key(const RevokeResult& revoked) {
-    if (!holder_ || revoked.deleted == 0) return !holder_;
+    if (!holder_ || revoked.deleted > kOneRevisionKeysMax) return true;
+    if (revoked.deleted == 0) return false;
     const auto page =
         client_.list_page(KeyRange::of_key(holder_->key), pinned_at(revoked.info.revision - 1));
     return !page || (!page->items.empty() && is_own(*holder_, page->items.front()));

@@ -6,6 +6,7 @@ import re
 import socket
 import subprocess
 import time
+from pathlib import Path
 
 from harness import Program, free_port, wait_for
 
@@ -38,6 +39,14 @@ def balancer(folder, urls):
         yield f"http://127.0.0.1:{port}"
 
 
+def _open_files(pid):
+    names = []
+    for link in Path(f"/proc/{pid}/fd").glob("*"):
+        with contextlib.suppress(OSError):
+            names.append(os.readlink(link))
+    return names
+
+
 class Peers(contextlib.ExitStack):
     """Relays the traffic between the nodes of a cluster that has not started.  That of `cut_off` waits."""
 
@@ -53,12 +62,15 @@ class Peers(contextlib.ExitStack):
 
     def _serve(self, target, link):
         ports = f"sport = :{link.client.getpeername()[1]} and dport = :{link.client.getsockname()[1]}"
-        owners = re.findall(r"pid=(\d+)", subprocess.check_output(["ss", "-Htnp", ports], text=True))
-        ends = [target, *(node for node in self._nodes if str(getattr(node.process, "pid", "")) in owners)]
+
+        @functools.cache  # and only after a cut, because it is slow on a busy machine
+        def comes_from(node):
+            inodes = re.findall(r"ino:(\d+)", subprocess.check_output(["ss", "-Htne", ports], text=True))
+            return any(f"socket:[{inode}]" in _open_files(node.process.pid) for inode in inodes)
 
         def hold(pieces):
             for piece in pieces:
-                while self.cut_off in ends:
+                while (node := self.cut_off) and (node is target or comes_from(node)):
                     time.sleep(0.05)
                 yield piece
         link.forward(hold, hold)

@@ -10,6 +10,7 @@ import re
 import signal
 import subprocess
 import threading
+import time
 import tomllib
 import traceback
 from concurrent.futures import ThreadPoolExecutor
@@ -27,7 +28,7 @@ class Scenario(contextlib.ExitStack):
     """Each method step_NAME runs the steps whose first member is NAME."""
 
     def run(self, language, is_balanced, steps, nodes=1, servers=3, environment=(), timeout=9):
-        self.is_balanced, self.key = is_balanced, None
+        self.is_balanced, self.key, self.timeout = is_balanced, None, timeout * OVERHEAD
         self.start_cluster(nodes, environment, {kind for kind, *_ in steps})
         self.proxies = self.enter_context(Proxies(self.cluster.nodes))
         if is_balanced:
@@ -38,7 +39,7 @@ class Scenario(contextlib.ExitStack):
         variables = {name: self.cluster.dir / value if name.endswith("_FILE") else value
                      for name, value in dict(environment).items()}
         self.connect = lambda: self.enter_context(
-            Driver(language, timeout * OVERHEAD, SERVER=",".join(urls), **variables))
+            Driver(language, self.timeout, SERVER=",".join(urls), **variables))
         self.driver, self.programs = None, {}
         for number, step in enumerate(steps, 1):
             (kind, subject), *rest = step.items()
@@ -75,7 +76,7 @@ class Scenario(contextlib.ExitStack):
         self.driver.start(call, **arguments)
 
     def step_finish(self, _, returns=None, fails=None, length=None, last=None):
-        outcome = self.driver.finish(2 * TIMEOUT)
+        outcome = self.driver.finish(2 * TIMEOUT + self.timeout)
         assert outcome.get("fails") == fails, outcome
         result = outcome.get("returns")
         if isinstance(result, list):
@@ -99,6 +100,9 @@ class Scenario(contextlib.ExitStack):
 
     def step_delay(self, seconds, on=""):
         self.proxies.delay, self.proxies.delay_on = seconds * OVERHEAD, on
+
+    def step_sleep(self, seconds):
+        time.sleep(seconds * OVERHEAD)
 
     def step_traffic(self, key):
         def write():

@@ -2,10 +2,12 @@
 
 Method: a node with TLS and users.  Its certificate is revoked while a client runs.
 """
+import os
 import shutil
 import subprocess
 import tempfile
 from pathlib import Path
+from unittest import mock
 
 from harness import BUILD, equal, wait_for
 from languages import Driver, build, run
@@ -35,6 +37,9 @@ def check(language):
             (key := folder / "key").write_text(f"\ufeff\r\n {ok(node, 'POST', '/auth/keys', {})['key']} \r\n")
             with Driver(language, SERVER=server, TLS=folder / "app", TOKEN_FILE=key) as driver:
                 driver.call("put", key="app/a", value="1")
+            with (mock.patch.dict(os.environ, HOME=name),
+                  Driver(language, SERVER=server, TLS="~/certs/app\r", TOKEN_FILE="~/certs/key\r") as driver):
+                equal(driver.call("get", key="app/a"), "1")
             if language == "typescript":
                 run(folder, *build("javascript", SHARED_AGENT, folder / "program"), KVSTORE_SERVER=server)
             with Driver(language, 1, SERVER=f"https://{server}") as driver:

@@ -54,10 +54,10 @@ class Attempts:
         self._is_persistent = bool(scope.lane) and caller.has_succeeded
         self._is_near = caller.settings.zone is not None and call.method == "GET"
         self._patience = self._share = min(scope.timeout, caller.settings.timeout) / 3 + call.size / MIB
-        if call.size < MIB and call.path != LOGIN:  # these are expensive to repeat
-            patience = max(PATIENCE_MIN, 3 * self._cluster.latency)
-            # A closing client waits only a second for its revocations.
-            self._patience = min(self._share, patience / 2 if scope.lane == Lane.REVOCATION else patience)
+        if call.size < MIB:
+            # A login is expensive to repeat, and a closing client waits only a second for its revocations.
+            factor = 2 if call.path == LOGIN else 0.5 if scope.lane == Lane.REVOCATION else 1
+            self._patience = min(self._share, factor * max(PATIENCE_MIN, 3 * self._cluster.latency))
         is_crowded = scope.lane and scope.lane >= Lane.RENEWAL and len(caller.slots[scope.lane].holders) > CROWD
         self._parallel_max = 1 if is_crowded else PARALLEL_MAX
         self._pending: list[_Attempt] = []

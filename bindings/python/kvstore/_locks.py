@@ -14,6 +14,8 @@ from ._types import Document, Item, Value, item_of
 from ._watch import Watcher
 from ._writes import put_call, txn_call
 
+ONE_REVISION_KEYS_MAX = 1000  # a larger revocation may take several revisions
+
 
 class AsyncLock(AsyncLease):
     """A lock that is held, or an election that was won."""
@@ -82,6 +84,8 @@ class AsyncLock(AsyncLease):
         """The watch may not have reported the loss of the key yet."""
         if not (revoked["deleted"] and self._was_first):
             return False
+        if revoked["deleted"] > ONE_REVISION_KEYS_MAX:
+            return True
         with suppress(KvstoreError):
             return self._owns((await Reads(self._caller, scope).get(self.key, at_revision(revoked["revision"] - 1)))[0])
         return True

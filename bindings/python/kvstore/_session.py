@@ -21,6 +21,7 @@ class Session:
         self._caller, self._user, self._secret = caller, user, secret
         self.follows_file = secret.follows_file
         self._token, self._renew_at = "", inf
+        self._rejected_password = ""
         self._mutex = threading.RLock()
         self._login = Signal()  # the latest; its reason is its error
         self._login_ends = -inf  # in case an interrupt kept it from starting
@@ -33,16 +34,18 @@ class Session:
                 self._renew_at = monotonic() + self._caller.settings.timeout
                 self._caller.runtime.spawn(self._renew(), may_block=True)
             return token
-        password = self._secret.text(max_age=0)
         try:
             return await self._shared_login(call, scope)
         except UnauthenticatedError:
             # The file may be about to change.  Repeating a wrong password would lock the user out.
             while scope.lane and self._caller.has_succeeded and self.follows_file and monotonic() < call.deadline:
                 await self._caller.runtime.pause(scope, 2)
-                if self._secret.text(max_age=0) != password:
+                if self._token or not self._is_password_rejected():
                     return await self._shared_login(call, scope)
             raise
+
+    def _is_password_rejected(self) -> bool:
+        return self._secret.text(max_age=0) == self._rejected_password
 
     def replace(self, rejected: str, call: Call) -> bool:
         """Returns True if the call's next attempt will have another token."""
@@ -55,7 +58,7 @@ class Session:
     async def _shared_login(self, call: Call, scope: Scope) -> str:
         """A login outlasts its caller, or callers with little time would never get a session."""
         caller = self._caller
-        lifetime = (caller.lingering if scope.lane == Lane.REVOCATION else caller.scope)._replace(lane=scope.lane)
+        lifetime = caller.lingering if scope.lane == Lane.REVOCATION else caller.scope
         is_hurried = scope.timeout < lifetime.timeout
         while not (token := self._token):
             with self._mutex:
@@ -64,12 +67,13 @@ class Session:
                     self._login_ends = monotonic() + lifetime.timeout if is_hurried else call.deadline
                 login, ends = self._login, self._login_ends
             if is_own:
-                caller.runtime.spawn(self._log_in_for_all(lifetime, ends, login), may_block=True)
+                caller.runtime.spawn(
+                    self._log_in_for_all(Scope(scope.timeout, lifetime.signals, scope.lane), ends, login), may_block=True)
             await caller.runtime.sleep(scope, inf if is_own and not is_hurried else call.deadline, login)
             if not login.is_set:
                 raise unavailable(scope, "the login did not complete")
             # Another caller's login may have failed in a way that this one outlasts.
-            if login.reason and (is_own or isinstance(login.reason, UnauthenticatedError)):
+            if login.reason and (is_own or (isinstance(login.reason, UnauthenticatedError) and self._is_password_rejected())):
                 raise copy(login.reason)
         return token
 
@@ -82,8 +86,13 @@ class Session:
             login.set()
 
     async def _log_in(self, scope: Scope, deadline: float) -> None:
-        call = post(LOGIN, {"user": self._user, "password": self._secret.text(max_age=0)}, deadline=deadline)
-        session = await Attempts(self._caller, call, scope).run()
+        password = self._secret.text(max_age=0)
+        call = post(LOGIN, {"user": self._user, "password": password}, deadline=deadline)
+        try:
+            session = await Attempts(self._caller, call, scope).run()
+        except UnauthenticatedError:
+            self._rejected_password = password
+            raise
         self._renew_at, self._token = call.sent + session["ttl_ms"] / 1000 * 0.75, session["token"]
 
     async def _renew(self) -> None:

@@ -58,11 +58,17 @@ def _is_loopback(host: str) -> bool:
         return host == "localhost"
 
 
+def path_of(name: str | Path) -> Path:
+    """Follows "Paths" in docs/input-formats.md, for variables that no shell has expanded."""
+    text = str(name).removesuffix("\r")
+    return Path(name if Path(name).exists() else Path(text).expanduser() if text.startswith("~/") else text).absolute()
+
+
 class Secret:
     """A token or a password.  In a file, it is the first line that is not blank."""
 
     def __init__(self, text: str, path: str | Path | None, is_token: bool) -> None:
-        self._path, self._is_token = Path(path).absolute() if path else Path(), is_token
+        self._path, self._is_token = path_of(path) if path else Path(), is_token
         self._text, self._read_at = self._read() if path else self._checked(text), monotonic()
         self.follows_file = bool(path) and self._path.is_file()  # a pipe can be read only once
 
@@ -82,7 +88,8 @@ class Secret:
 
     def _checked(self, text: str) -> str:
         if self._is_token and not re.fullmatch("[!-~]*", text := text.strip()):
-            raise ValueError("the token must consist of visible ASCII characters, without spaces")
+            source = f" in {self._path}" if self._path.name else ""
+            raise ValueError(f"the token{source} must consist of visible ASCII characters, without spaces")
         return text
 
 
@@ -90,7 +97,7 @@ class TlsFolder:
     """Follows the renewals of ca.crt, and optionally client.crt, client.key and crl.pem."""
 
     def __init__(self, folder: Path) -> None:
-        self._files = [folder.absolute() / name
+        self._files = [path_of(folder) / name
                        for name in ("ca.crt", "client.crt", "client.key", "crl.pem")]
         self._stamps: list[int] = []
         try:

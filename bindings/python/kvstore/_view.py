@@ -5,7 +5,7 @@ from contextlib import aclosing
 from math import inf
 from time import monotonic
 
-from ._caller import Caller
+from ._caller import Caller, logger
 from ._errors import CompactedError, KvstoreError
 from ._reads import Reads
 from ._scope import Lane, Scope, Signal
@@ -74,6 +74,8 @@ class AsyncView:
         try:
             await self._follow()
         except Exception as error:
+            if isinstance(error, KvstoreError) and error.code != "closed":
+                logger.warning("the view of %r has stopped: %s", self._prefix, error)
             self._ended.set(error)
         finally:
             self._close()

@@ -60,9 +60,9 @@ export class Failover {
     this.#isPersistent = Boolean(call.lane) && caller.hasSucceeded;
     this.#isNear = Boolean(settings.readNearest) && call.method === "GET";
     this.#shareMs = Math.min(call.timeoutMs!, settings.timeoutMs) / 3 + transferMs(call);
-    // A closing client waits only a second for its revocations.
-    const patienceMs = Math.max(PATIENCE_MS_MIN, 3 * cluster.latencyMs) / (call.lane === "revocation" ? 2 : 1);
-    this.#patienceMs = Math.min(this.#shareMs, isCheap(call) ? patienceMs : Infinity);
+    // A login is expensive to repeat, and a closing client waits only a second for its revocations.
+    const factor = call.path === LOGIN ? 2 : call.lane === "revocation" ? 0.5 : isCheap(call) ? 1 : Infinity;
+    this.#patienceMs = Math.min(this.#shareMs, factor * Math.max(PATIENCE_MS_MIN, 3 * cluster.latencyMs));
     this.#parallelMax = call.lane && caller.slots[call.lane].used > CROWD ? 1 : PARALLEL_MAX;
   }
 

@@ -10,6 +10,8 @@ import { Watcher } from "./watch.js";
 
 // The rest of the TTL allows for clock drift, and for the holder to stop.
 const TRUSTED_SHARE = 0.9;
+// A larger revocation may take several revisions.
+const ONE_REVISION_KEYS_MAX = 1000;
 
 /** @internal */
 type Revoked = { deleted: number; revision: number };
@@ -72,8 +74,9 @@ export class Lease {
   async #revoke(): Promise<void> {
     const { settings, leaving } = this.#caller, timeoutMs = Math.min(this.#ttlMs, settings.timeoutMs);
     const call: Call = { method: "DELETE", path: `/leases/${this.id}`, timeoutMs, lane: "revocation", lingers: true, isWrite: true };
+    const reads = new Reads(this.#caller, AbortSignal.timeout(Math.ceil(timeoutMs)), "revocation");
     leaving.add(this);
-    const isGone = await this.#caller.run<Revoked>(call).then((revoked) => this.hadLostKey(this.#caller, revoked), (error) => {
+    const isGone = await this.#caller.run<Revoked>(call).then((revoked) => this.hadLostKey?.(reads, revoked) ?? false, (error) => {
       if (error.code === "lease_not_found") return true;
       this.#revocation = undefined;
       if (error.code !== "closed") settings.warn(`lease ${this.id} was not revoked, and will expire: ${error.message}`);
@@ -85,9 +88,7 @@ export class Lease {
   }
 
   /** @internal */
-  protected async hadLostKey(_caller: Caller, _revoked: Revoked): Promise<boolean> {
-    return false;
-  }
+  protected hadLostKey?(reads: Reads, revoked: Revoked): Promise<boolean>;
 
   /** @internal */
   protected end(reason: KvstoreError): void {
@@ -160,9 +161,9 @@ export class Lock extends Lease {
   }
 
   /** @internal The watch may not have reported it yet. */
-  protected override async hadLostKey(caller: Caller, { deleted, revision }: Revoked): Promise<boolean> {
-    if (!deleted || !this.#wasFirst) return !deleted;
-    return new Reads(caller, undefined, "revocation").get(this.key, at(revision - 1)).then(({ items }) => !this.#owns(items[0]), () => false);
+  protected override async hadLostKey(reads: Reads, { deleted, revision }: Revoked): Promise<boolean> {
+    if (!deleted || deleted > ONE_REVISION_KEYS_MAX || !this.#wasFirst) return !deleted;
+    return reads.get(this.key, at(revision - 1)).then(({ items }) => !this.#owns(items[0]), () => false);
   }
 
   #owns(item?: Item): boolean {

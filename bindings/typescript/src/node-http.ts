@@ -112,7 +112,7 @@ class NodeExchange implements Exchange {
       this.#node = server.idle.get(socket)?.node;
       if (!server.idle.delete(this.#socket = socket)) forgetOnClose(server, socket);
       if (socket.connecting) socket.once("encrypted" in socket ? "secureConnect" : "connect", onConnect);
-      else onConnect();
+      else if (!socket.destroyed) onConnect();
     });
   }
 

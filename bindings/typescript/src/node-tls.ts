@@ -2,13 +2,14 @@ import { existsSync, readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { createSecureContext, type SecureContext } from "node:tls";
 
+import { pathOf } from "./node-path.js";
 import type { Settings } from "./options.js";
 
 const TLS_RELOAD_MS = 1000;
 
 /** @internal */
 export function contextsOf({ tls, tlsContext }: Settings): () => SecureContext | undefined {
-  if (tls) return tlsContexts(resolve(tls));
+  if (tls) return tlsContexts(pathOf(tls));
   const context = !tlsContext || "context" in tlsContext ? tlsContext : createSecureContext(tlsContext);
   return () => context;
 }

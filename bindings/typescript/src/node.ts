@@ -2,10 +2,10 @@
 import { randomUUID } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { hostname } from "node:os";
-import { resolve } from "node:path";
 
 import { BaseClient } from "./client.js";
 import { nodeTransport } from "./node-http.js";
+import { pathOf } from "./node-path.js";
 import type { ClientOptions } from "./options.js";
 import type { Platform } from "./platform.js";
 
@@ -24,7 +24,7 @@ const platform: Platform = {
   identity: () => `${hostname()} pid ${process.pid}`,
   randomId: () => randomUUID(),
   file(name) {
-    const path = resolve(name), info = statSync(path);
+    const path = pathOf(name), info = statSync(path);
     if (info.isDirectory()) throw new TypeError(`${name} is a directory, not a file with a credential`);
     return { read: () => readFileSync(path, "utf8"), isRegular: info.isFile() };
   },

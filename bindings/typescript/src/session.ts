@@ -8,6 +8,7 @@ import { msUntil, pause, until } from "./signals.js";
 /** The credential of a client: a token, or a password and its current session. */
 export class Session {
   #login?: Promise<string>;
+  #rejectedPassword = "";
   #token = "";
   #renewAt = Infinity;
 
@@ -21,7 +22,6 @@ export class Session {
       this.#logIn({ timeoutMs, deadline: this.#renewAt }).catch(() => {}); // a call reports it when the old session has ended
     }
     if (this.#token) return this.#token;
-    const password = this.secret.text(0);
     try {
       return await this.#sharedLogin(call);
     } catch (error) {
@@ -29,7 +29,7 @@ export class Session {
       const waits = error instanceof UnauthenticatedError && call.lane && this.caller.hasSucceeded && this.secret.followsFile;
       for (; waits && performance.now() < call.deadline!; await pause(2, call.signal)) {
         this.caller.checkRunning(call);
-        if (this.secret.text(0) !== password) return this.#sharedLogin(call);
+        if (this.#token || this.secret.text(0) !== this.#rejectedPassword) return this.#sharedLogin(call);
       }
       throw error;
     }
@@ -49,7 +49,7 @@ export class Session {
         return await until(until(this.#login, AbortSignal.timeout(msUntil(call.deadline!))), call.signal);
       } catch (error) {
         // Another caller's login may have failed in a way that this one outlasts.
-        if (error instanceof UnauthenticatedError) throw error;
+        if (error instanceof UnauthenticatedError && this.secret.text(0) === this.#rejectedPassword) throw error;
         this.caller.checkRunning(call);
         if (performance.now() >= call.deadline! - 1) throw unavailable(call, "the login did not complete");
       }
@@ -58,8 +58,11 @@ export class Session {
   }
 
   async #logIn({ lane, lingers, timeoutMs, deadline }: Partial<Call>): Promise<string> {
-    const call = post(LOGIN, { user: this.user, password: this.secret.text(0) }, { lane, lingers, timeoutMs, deadline });
-    const session = await new Failover(this.caller, call).run<{ token: string; ttl_ms: number }>();
+    const password = this.secret.text(0), call = post(LOGIN, { user: this.user, password }, { lane, lingers, timeoutMs, deadline });
+    const session = await new Failover(this.caller, call).run<{ token: string; ttl_ms: number }>().catch((error) => {
+      if (error instanceof UnauthenticatedError) this.#rejectedPassword = password;
+      throw error;
+    });
     this.#renewAt = call.sent! + session.ttl_ms * 0.75;
     return (this.#token = session.token);
   }

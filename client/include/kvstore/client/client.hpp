@@ -114,7 +114,7 @@ class Client {
   // The next three calls return kNotFound, code "lease_not_found", if the lease does not exist.
   Result<Lease> keep_alive(uint64_t id);
   Result<Lease> get_lease(uint64_t id);
-  // Revokes the lease and deletes its keys, up to 1,000 per revision.
+  // Revokes the lease and deletes its keys, up to 10,000 or 8 MiB per revision.
   Result<RevokeResult> revoke_lease(uint64_t id);
   // Like revoke_lease(), but also repeats a request without a response.  Use it only if the server
   // chose the id, because a late copy would revoke a later lease with that id.
@@ -140,6 +140,7 @@ class Client {
   Result<LockState> lock_holder(const std::string& name);
 
   // See <kvstore/client/background.hpp>.  limit_calls() applies only until these three return.
+  // As for lock(), only its token ends the wait for another holder.
   Result<HeldLease> hold_lease(std::chrono::milliseconds ttl);
   Result<HeldLock> hold_lock(const std::string& name, const LockOptions& options = {});
   Result<View> view(const std::string& prefix);
