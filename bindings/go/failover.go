@@ -312,8 +312,8 @@ func (f *failover) judge(a *attempt) *Error {
 			return failure
 		}
 	}
-	shared, isShared := f.result.(*sharedResponse)
-	if a.isSuccess() && (isShared && shared.scan(a.body.Bytes()) || json.Unmarshal(a.body.Bytes(), f.result) == nil) {
+	quick, isQuick := f.result.(interface{ scan([]byte) bool })
+	if a.isSuccess() && (isQuick && quick.scan(a.body.Bytes()) || json.Unmarshal(a.body.Bytes(), f.result) == nil) {
 		return nil
 	}
 	return f.refusal(a)

@@ -1,8 +1,12 @@
 package kvstore
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/base64"
+	"encoding/json"
 	"net/url"
+	"slices"
 	"time"
 )
 
@@ -66,6 +70,18 @@ type wireItem struct {
 	User     string `json:"user"`
 	Expired  bool   `json:"expired"`
 	More     bool   `json:"more"`
+}
+
+// scan decodes the value itself, because encoding/json would read it three times.
+func (w *wireItem) scan(body []byte) bool {
+	before, rest, _ := bytes.Cut(body, []byte(`,"value":"`))
+	text, after, hasValue := bytes.Cut(rest, []byte(`"`))
+	if !hasValue || json.Unmarshal(slices.Concat(before, after), w) != nil {
+		return false
+	}
+	var err error
+	w.Value, err = base64.StdEncoding.AppendDecode([]byte{}, text)
+	return err == nil
 }
 
 func (w *wireItem) item() Item {

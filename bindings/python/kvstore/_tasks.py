@@ -29,13 +29,15 @@ class Tasks(Runtime):
 
     async def sleep(self, scope: Scope, until: float, *signals: Signal) -> None:
         while not any(signal.is_set for signal in signals):
-            await self._wait(scope, until, [signal.wakers for signal in signals])
+            await self._wait(scope, min(until, scope.deadline), [signal.wakers for signal in signals])
             if monotonic() >= until:
                 break
         scope.check()
 
     async def poll(self, scope: Scope, until: float, connections: Sequence[Connection]) -> None:
-        await self._wait(scope, until, [each.listen() for each in cast("Sequence[_Protocol]", connections)])
+        protocols = cast("Sequence[_Protocol]", connections)
+        protocols[0].wake_by(min(until, scope.deadline))
+        await self._wait(scope, inf, [each.listen() for each in protocols])
 
     async def finish(self, clean_ups: list[Signal], until: float) -> None:
         """Delays a cancellation, after which the loop may end.  AnyIO repeats it at every wait."""
@@ -59,7 +61,7 @@ class Tasks(Runtime):
                 woken.set_result(None)
 
         scope.check()
-        loop, until = asyncio.get_running_loop(), min(until, scope.deadline)
+        loop = asyncio.get_running_loop()
         woken = loop.create_future()
         timer = loop.call_later(until - monotonic(), wake) if until < inf else None
         for signal in scope.signals:
@@ -85,6 +87,8 @@ class _Protocol(Connection, asyncio.BufferedProtocol):
         self._has_room = asyncio.Event()
         self._has_room.set()
         self._is_paused = False
+        self._alarm: asyncio.TimerHandle | None = None
+        self._alarm_at = inf
         self._buffer = memoryview(bytearray(PIECE_BYTES // 2))  # or the loop allocates 256 KiB for each read
         self._dial(limit, self._deliver)
 
@@ -94,13 +98,30 @@ class _Protocol(Connection, asyncio.BufferedProtocol):
             self._transport.resume_reading()
         return self._wakers
 
+    def wake_by(self, time: float) -> None:
+        """Keeps an earlier alarm, because a timer for each request is expensive."""
+        if time < self._alarm_at:
+            self._cancel_alarm()
+            self._alarm, self._alarm_at = self._loop.call_later(time - monotonic(), self._ring), time
+
     def is_alive(self) -> bool:
         return not self.error and self._loop is asyncio.get_running_loop()
 
     def close(self) -> None:
         self._fail(OSError("the connection is closed"))
-        if self._transport and not self._loop.is_closed():
-            self._transport.abort()
+        if not self._loop.is_closed():
+            self._ring()
+            if self._transport:
+                self._transport.abort()
+
+    def _cancel_alarm(self) -> None:
+        if self._alarm:
+            self._alarm.cancel()
+        self._alarm, self._alarm_at = None, inf
+
+    def _ring(self) -> None:
+        self._cancel_alarm()
+        self._notify()
 
     def _deliver(self, result: socket.socket | Exception) -> None:
         try:
