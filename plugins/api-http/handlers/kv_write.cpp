@@ -284,7 +284,8 @@ void add_kv_write_routes(Router* router) {
   put.check_head = check_put_head;
   router->add(put);
   router->add({Method::kDelete, "/api/v1/kv/*", RouteClass::kData, "kv_delete", handle_delete});
-  Route writes{Method::kPost, "/api/v1/writes", RouteClass::kData, "writes", handle_writes};
+  // The metrics count its operations, and a request that fails as a whole as one put.
+  Route writes{Method::kPost, "/api/v1/writes", RouteClass::kData, "kv_put", handle_writes};
   writes.body_bytes_max = kInlineBodyBytesMax;
   writes.check_head = check_writes_head;
   router->add(writes);
