@@ -178,6 +178,7 @@ Status Server::Impl::load_identity() {
   fresh = !found->has_value();
   const IdentityFile* known = fresh ? nullptr : &**found;
   if (Status s = keys.open(options.data_dir, known, options.master_keys); !s.ok()) return s;
+  options.auth.stores_plaintext = keys.keyring() == nullptr;
   if (!options.node.initial_members.empty() && awaits_restore_voters(options.data_dir)) {
     restart_options = options;
     if (Status s = defer_restore(&options); !s.ok()) return s;

@@ -20,6 +20,7 @@ struct MirrorStatus : MirrorState {
   uint64_t oldest_event = 0;  // the lowest FeedPosition::events that its feed can continue
   uint64_t current_lag_ms = 0;
   uint64_t report_age_ms = 0;
+  bool stores_plaintext = false;  // this node has no encryption at rest; older ones do not tell
 
   static void fields(auto& self, const auto& visit) {
     visit("cluster_id", self.cluster_id);
@@ -30,9 +31,10 @@ struct MirrorStatus : MirrorState {
     visit("oldest_event", self.oldest_event);
     visit("feature_level", self.feature_level);
     visit("auth_on", self.auth_on);
+    visit("stores_plaintext", self.stores_plaintext);
   }
 };
-// Sets all but the cluster id.
+// Sets all but the cluster id and `stores_plaintext`.
 Result<MirrorStatus> read_mirror_status(View& view, uint64_t unix_time_ms);
 
 struct FeedPage {

@@ -16,6 +16,7 @@ struct AuthOptions {
   std::string root_password_hash;    // for the first administrator; empty: no password
   bool client_certificates = false;  // clients can present certificates to this node
   bool allows_plaintext = false;
+  bool stores_plaintext = false;  // there is no encryption at rest
   bool open_metrics = false;
   bool empty_passwords = false;  // may log in, if the hash of one was imported
   bool verifies_peers = true;    // false if their certificates are self-signed

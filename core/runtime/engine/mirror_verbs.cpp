@@ -98,6 +98,7 @@ Status MirrorVerbs::start(const JobPtr& job) {
   read(job, [this](kv::View& view) {
     Result<kv::MirrorStatus> status = kv::read_mirror_status(view, gate_->parts().clock->wall_ms());
     if (status) status->cluster_id = gate_->parts().cluster_id();
+    if (status) status->stores_plaintext = gate_->options().stores_plaintext;
     return response_text(status);
   });
   return Status();
