@@ -8,10 +8,12 @@
 
 #include "backup/agent/monitor.hpp"
 #include "command.hpp"
+#include "commands_backup.hpp"
 #include "credentials.hpp"
 #include "event_loop.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
+#include "mirror/etcd_context.hpp"
 #include "mirror/runner.hpp"
 #include "mirror/switchover.hpp"
 #include "mirror/verify.hpp"
@@ -39,7 +41,8 @@ client::Result<mirror::SideOptions> side_options(Options options, const MirrorSi
   }
   options.security.tls = tls;
   options.read_from = client::ReadFrom::kAny;  // the nearest server may be the one that has stalled
-  return mirror::SideOptions{options.client_options(), side.is_etcd};
+  return mirror::SideOptions{options.client_options(), side.is_etcd,
+                             std::make_shared<mirror::EtcdContext>()};
 }
 
 client::Result<mirror::Side> open_side(const Options& options, const MirrorSideOptions& side,
@@ -113,6 +116,10 @@ int run_mirror_run(const Options& options, client::Client&, Io& io) {
   const auto log = [&io](const std::string& line) {
     io.err << backup::time_text(backup::unix_time_ms()) + " " + escape(line) + "\n" << std::flush;
   };
+  const Result<seal::KeyPtr> key = read_key_file(options);
+  if (!key) return fail_locally(options, io, key.status().message());
+  from->etcd->keep = {options.output, *key};
+  from->etcd->log = log;
   EventLoop signals;
   const auto must_stop = [&signals] {
     const std::optional<siginfo_t> signal = signals.wait({});
@@ -311,6 +318,15 @@ void add_mirror_commands(CLI::App& app, Options& options) {
                "Delete the target's data if it is not a copy of the source");
   run.add_option("--metrics", given.metrics_address, "Serve /metrics for Prometheus here")
       ->type_name("HOST:PORT");
+  run.add_option("--keep-dir", options.output,
+                 "Save the standby here before a base from etcd replaces keys (default: "
+                 "kvstore-mirror-UID in TMPDIR or /var/tmp)")
+      ->envname("KVSTORE_MIRROR_KEEP_DIR")
+      ->type_name("DIR");
+  run.add_option("--key-file", options.key_file,
+                 "Encrypt these snapshots with the key in this file")
+      ->envname("KVSTORE_MIRROR_KEY_FILE")
+      ->type_name("FILE");
 
   CLI::App& status = add_mirror_command(group, options, "status", run_mirror_status,
                                         "Show the role of a cluster, and its lag");
@@ -324,7 +340,7 @@ void add_mirror_commands(CLI::App& app, Options& options) {
                                          "Make the standby the primary, and lose nothing");
   add_source_and_standby(planned, given);
   add_duration(planned, "--wait", given.wait, 0ms, 24h,
-               "How long to wait for etcd's writers to stop")
+               "How long to wait for etcd's writers and lease holders to stop")
       ->default_str("1m")
       ->needs("--from-etcd");
 

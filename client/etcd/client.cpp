@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <atomic>
+#include <cstdlib>
 #include <deque>
 
 #include <etcd/auth.pb.h>
+#include <etcd/kv.pb.h>
 #include <etcd/maintenance.pb.h>
 
 #include "base/function_ref.hpp"
@@ -157,6 +159,17 @@ class Server final : public client::GrpcChannel {
     return std::nullopt;
   }
 
+  // Returns the body of a GET with HTTP/1.1, or "" if it fails.
+  std::string get(const std::string& path, Deadline deadline) {
+    client::HttpRequest request;
+    request.method = "GET";
+    request.target = path;
+    request.cancel = cancel_;
+    if (http_.connect(deadline, cancel_)) return "";
+    client::Exchange done = http_.exchange(request, deadline);
+    return done.end == client::ExchangeEnd::kResponded ? std::move(done.response.body) : "";
+  }
+
  private:
   client::Exchange transmit(const client::HttpRequest&, const std::string&, Deadline) override {
     return {client::ExchangeEnd::kUnusable, {}, "etcd does not serve kvstore's API"};
@@ -179,6 +192,7 @@ class Server final : public client::GrpcChannel {
 
   client::CancelState* const cancel_;
   const bool has_password_;
+  client::HttpConnection http_{endpoint(), shared_};
 };
 
 }  // namespace
@@ -232,7 +246,7 @@ class Client::Impl {
 
   // Ends the current call, and returns the error for the caller.
   Error fail(Error error) {
-    server().close();
+    if (error.code != "auth_off") server().close();  // is_auth_on() may get this very often
     if (cancel_.is_cancelled()) return cancelled();
     error.message = server().endpoint().url() + ": " + error.message;
     if (is_transient(error)) use_next_server();
@@ -255,6 +269,23 @@ class Client::Impl {
       Error error = fail(*failed);
       if (!is_transient(error) || --left == 0) return error;
     }
+  }
+
+  // Returns true if a read without a user succeeds, which proves that auth is off.  An invalid
+  // token keeps etcd from taking the user of the certificate, but version 3.4 refuses it in any
+  // case.
+  bool serves_anyone() {
+    if (has_refused_anyone_) return false;
+    etcdserverpb::RangeRequest request;
+    request.set_key("health");
+    request.set_count_only(true);
+    etcdserverpb::RangeResponse response;
+    const Failure failed =
+        server().call("/etcdserverpb.KV/Range", options_.tls.cert_file.empty() ? "" : "none",
+                      request, &response, deadline());
+    has_refused_anyone_ = failed && may_need_login(*failed);
+    if (failed && !has_refused_anyone_) fail(*failed);
+    return !failed;
   }
 
  private:
@@ -281,6 +312,7 @@ class Client::Impl {
   const client::CancelToken cancel_;
   std::deque<Server> servers_;
   size_t current_ = 0;
+  bool has_refused_anyone_ = false;
   std::optional<std::string> token_;  // absent: not logged in; empty: auth was off
 };
 
@@ -325,6 +357,25 @@ Failure Client::send(const Proto& request, bool is_last) {
 client::Result<Received> Client::receive(Proto* response, std::chrono::milliseconds timeout) {
   const client::Result<Received> received = impl_->server().read(response, Clock::now() + timeout);
   return received ? received : impl_->fail(received.error());
+}
+
+client::Result<bool> Client::is_auth_on() {
+  if (impl_->serves_anyone()) return false;
+  // etcd 3.4 has no AuthStatus.  A login without a name fails in either case, and etcd's alerts
+  // count that.
+  const auto login = call<etcdserverpb::AuthenticateResponse>("/etcdserverpb.Auth/Authenticate",
+                                                              etcdserverpb::AuthenticateRequest());
+  if (login || login.error().code == "login_failed") return true;
+  if (login.error().code == "auth_off") return false;
+  return login.error();
+}
+
+uint64_t Client::read_metric(const std::string& name) {
+  const std::string text = impl_->server().get("/metrics", Clock::now() + kHandshakeTimeout);
+  const std::string start = "\n" + name + " ";
+  const size_t at = text.find(start);
+  const double value = at == text.npos ? 0 : std::strtod(&text[at + start.size()], nullptr);
+  return value > 0 && value < 0x1p63 ? static_cast<uint64_t>(value) : 0;
 }
 
 bool Client::is_left_behind() const {

@@ -62,6 +62,10 @@ class Client {
   // buffered, so a slow caller slows the server.  Every error ends the stream.
   client::Result<Received> receive(Proto* response, std::chrono::milliseconds timeout);
 
+  client::Result<bool> is_auth_on();
+  // Returns a whole number from /metrics of the current server, or 0 if that fails.
+  uint64_t read_metric(const std::string& name);
+
   // Returns true if a sibling has left the server of this client's stream.
   bool is_left_behind() const;
   // Selects the leader, if it is among the servers.

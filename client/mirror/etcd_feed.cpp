@@ -134,11 +134,9 @@ Failure EtcdFeed::compare_leases() {
 
 // Returns 0 if etcd's leader does not have the lease.
 client::Result<uint64_t> EtcdFeed::lease_ttl_ms(uint64_t id) {
-  pb::LeaseTimeToLiveRequest request;
-  request.set_id(static_cast<int64_t>(id));
-  if (request.id() < 0) return base_needed(fmt::format("lease {} has a negative id", request.id()));
-  const auto lease =
-      calls_.call<pb::LeaseTimeToLiveResponse>("/etcdserverpb.Lease/LeaseTimeToLive", request);
+  if (id > INT64_MAX)
+    return base_needed(fmt::format("lease {} has a negative id", static_cast<int64_t>(id)));
+  const auto lease = read_etcd_lease(calls_, id, /*with_keys=*/false);
   if (!lease) return lease.error();
   return static_cast<uint64_t>(lease->grantedttl()) * 1000;
 }
@@ -201,6 +199,7 @@ Failure EtcdFeed::take(const mvccpb::Event& event) {
     const client::Result<uint64_t> ttl_ms = lease_ttl_ms(change.lease);
     if (!ttl_ms) return ttl_ms.error();
     set_lease(change.lease, *ttl_ms != 0 ? *ttl_ms : kv::kUnknownLeaseTtlMs);
+    if (*ttl_ms == 0) next_comparison_ = {};  // the key must not expire if etcd keeps it
   }
   if (change.value.size() > kv::kPartBytes) {
     Upload upload(&standby_);

@@ -31,6 +31,8 @@ class EtcdFeed {
   Failure open(const kv::FeedQuery& query);
   const kv::FeedPosition& position() const { return page_.next; }
   client::Result<kv::FeedPage> read();
+  // For a caller that has added records to the last page.  The revision must stay the same.
+  void move_to(const kv::FeedPosition& position) { page_.next = position; }
 
  private:
   Failure open_watch();

@@ -1,14 +1,12 @@
 #include "mirror/etcd_leases.hpp"
 
-#include <etcd/lease.pb.h>
-
 #include "mirror/etcd_feed.hpp"
 
 namespace kvstore::mirror {
 namespace {
 
-// etcd's shortest TTL is two seconds by default.
-constexpr std::chrono::milliseconds kRenewalPause{500};
+// etcd's shortest TTL is two seconds by default, and a lease is renewed in its second half.
+constexpr std::chrono::milliseconds kRenewalPause{200};
 constexpr std::chrono::seconds kRenewalTimeout{5};
 constexpr size_t kRenewalsInFlight = 1000;
 
@@ -25,15 +23,24 @@ client::Result<std::vector<uint64_t>> list_etcd_leases(etcd::Client& client) {
   return ids;
 }
 
-client::Result<LeaseTtls> renew_etcd_leases(etcd::Client& client) {
-  const auto ids = list_etcd_leases(client);
-  if (!ids) return ids.error();
+client::Result<etcdserverpb::LeaseTimeToLiveResponse> read_etcd_lease(etcd::Client& client,
+                                                                      uint64_t id, bool with_keys) {
+  etcdserverpb::LeaseTimeToLiveRequest request;
+  request.set_id(static_cast<int64_t>(id));
+  request.set_keys(with_keys);
+  return client.call<etcdserverpb::LeaseTimeToLiveResponse>("/etcdserverpb.Lease/LeaseTimeToLive",
+                                                            request);
+}
+
+client::Result<LeaseTtls> renew_etcd_leases(etcd::Client& client,
+                                            const std::vector<uint64_t>& ids) {
+  if (ids.empty()) return LeaseTtls();
   if (Failure failed = client.open_stream("/etcdserverpb.Lease/LeaseKeepAlive")) return *failed;
   LeaseTtls ttls;
-  for (size_t sent = 0, done = 0; done < ids->size(); done++) {
-    for (; sent < std::min(ids->size(), done + kRenewalsInFlight); sent++) {
+  for (size_t sent = 0, done = 0; done < ids.size(); done++) {
+    for (; sent < std::min(ids.size(), done + kRenewalsInFlight); sent++) {
       etcdserverpb::LeaseKeepAliveRequest request;
-      request.set_id(static_cast<int64_t>((*ids)[sent]));
+      request.set_id(static_cast<int64_t>(ids[sent]));
       if (Failure failed = client.send(request)) return *failed;
     }
     etcdserverpb::LeaseKeepAliveResponse lease;
@@ -47,15 +54,36 @@ client::Result<LeaseTtls> renew_etcd_leases(etcd::Client& client) {
   return ttls;
 }
 
-EtcdLeaseKeeper::EtcdLeaseKeeper(etcd::Client client, client::CancelToken cancel)
-    : client_(std::move(client)),
-      cancel_(std::move(cancel)),
-      thread_([this](const std::stop_token& stop) { run(stop); }) {}
+EtcdLeaseKeeper::EtcdLeaseKeeper(etcd::Client client, client::CancelToken cancel,
+                                 kv::Strings prefixes)
+    : cancel_(std::move(cancel)), prefixes_(std::move(prefixes)), client_(std::move(client)) {}
+
+client::Result<LeaseTtls> EtcdLeaseKeeper::start() {
+  client::Result<LeaseTtls> ttls = take_round(/*renews_all=*/false);
+  thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });
+  return ttls;
+}
+
+client::Result<LeaseTtls> EtcdLeaseKeeper::renew_all() {
+  const std::lock_guard lock(mutex_);
+  return take_round(/*renews_all=*/true);
+}
+
+LeaseFindings EtcdLeaseKeeper::findings() {
+  const std::lock_guard lock(mutex_);
+  return renewals_.findings();
+}
+
+client::Result<LeaseTtls> EtcdLeaseKeeper::take_round(bool renews_all) {
+  Failure failed = renewals_.observe(client_, prefixes_);
+  if (failed || (failed = renewals_.renew(client_, renews_all))) return *failed;
+  return renewals_.ttls();
+}
 
 void EtcdLeaseKeeper::run(const std::stop_token& stop) {
   std::unique_lock lock(mutex_);
   while (!stopped_.wait_for(lock, stop, kRenewalPause, [&] { return stop.stop_requested(); }))
-    std::ignore = renew_etcd_leases(client_);  // the next round tries again
+    std::ignore = take_round(/*renews_all=*/false);  // the next round tries again
 }
 
 }  // namespace kvstore::mirror

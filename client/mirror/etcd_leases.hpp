@@ -2,37 +2,46 @@
 #pragma once
 
 #include <condition_variable>
-#include <map>
 #include <mutex>
 #include <thread>
 #include <vector>
 
-#include "etcd/client.hpp"
-#include "mirror/cluster.hpp"
+#include <etcd/lease.pb.h>
+
+#include "mirror/etcd_renewals.hpp"
 
 namespace kvstore::mirror {
 
 client::Result<std::vector<uint64_t>> list_etcd_leases(etcd::Client& client);
+// The granted TTL is 0 if etcd's leader does not have the lease.
+client::Result<etcdserverpb::LeaseTimeToLiveResponse> read_etcd_lease(etcd::Client& client,
+                                                                      uint64_t id, bool with_keys);
 
-// TTLs in ms, by lease id.
-using LeaseTtls = std::map<uint64_t, uint64_t>;
+// A lease that ends before its turn has the TTL 0.
+client::Result<LeaseTtls> renew_etcd_leases(etcd::Client& client, const std::vector<uint64_t>& ids);
 
-// Renews all leases.  One that ends before its turn has the TTL 0.
-client::Result<LeaseTtls> renew_etcd_leases(etcd::Client& client);
-
-// Renews all leases for as long as it exists, in place of their holders.
+// Keeps all leases alive from start() on, in place of their holders, and notices those that still
+// renew them.
 class EtcdLeaseKeeper {
  public:
   // `cancel` must be the token of `client`.
-  EtcdLeaseKeeper(etcd::Client client, client::CancelToken cancel);
+  EtcdLeaseKeeper(etcd::Client client, client::CancelToken cancel, kv::Strings prefixes);
   ~EtcdLeaseKeeper() { cancel_.cancel(); }
 
+  // Both return all current leases.
+  client::Result<LeaseTtls> start();
+  client::Result<LeaseTtls> renew_all();
+  LeaseFindings findings();
+
  private:
+  client::Result<LeaseTtls> take_round(bool renews_all);
   void run(const std::stop_token& stop);
 
-  etcd::Client client_;
   const client::CancelToken cancel_;
+  const kv::Strings prefixes_;
   std::mutex mutex_;
+  etcd::Client client_;
+  EtcdRenewals renewals_;
   std::condition_variable_any stopped_;
   std::jthread thread_;
 };

@@ -1,19 +1,18 @@
 // etcd as the source.  The base is its snapshot, which alone has the history and the password
 // hashes.
 #include <algorithm>
-#include <map>
+#include <set>
 
 #include <kvstore/sdk/text/prefix.hpp>
 
-#include <etcd/auth.pb.h>
 #include <etcd/kv.pb.h>
-#include <etcd/maintenance.pb.h>
 #include <fmt/format.h>
 
-#include "etcd/auth.hpp"
 #include "etcd/state.hpp"
+#include "mirror/etcd_context.hpp"
+#include "mirror/etcd_download.hpp"
 #include "mirror/etcd_feed.hpp"
-#include "mirror/verify.hpp"
+#include "mirror/etcd_leases.hpp"
 
 namespace kvstore::mirror {
 namespace {
@@ -22,71 +21,25 @@ namespace pb = etcdserverpb;
 
 constexpr int64_t kEtcdRangeKeysFirst = 32, kEtcdRangeKeysMax = 16'384;
 constexpr size_t kWatchMessageBytesMax = 16 << 20;
-
-Error unusable_snapshot(const Status& why) {
-  return refusal("cannot use etcd's snapshot: " + why.message(),
-                 why.code() == Code::kNoSpace ? "no_space" : "refused");
-}
-
-client::Result<etcd::File> download_snapshot(etcd::Client& client,
-                                             std::chrono::milliseconds patience) {
-  using enum etcd::Client::Received;
-  Result<backup::ScratchFile> scratch = backup::ScratchFile::create();
-  if (!scratch) return unusable_snapshot(scratch.status());
-  // The snapshot is that of one member, which a linearizable read brings up to date.
-  Failure failed = failure_of(read_etcd_header(client));
-  if (!failed) failed = client.open_stream("/etcdserverpb.Maintenance/Snapshot");
-  if (!failed) failed = client.send(pb::SnapshotRequest(), /*is_last=*/true);
-  if (failed) return *failed;
-  for (pb::SnapshotResponse response;;) {
-    const auto received = client.receive(&response, patience);
-    if (!received) return received.error();
-    if (*received == kEnd) break;
-    if (*received == kNothingYet)
-      return Error{client::ErrorKind::kUnreachable, "timeout", "etcd's snapshot has stalled"};
-    if (Status s = scratch->append(response.blob()); !s.ok()) return unusable_snapshot(s);
-  }
-  Result<etcd::File> file = etcd::File::open(scratch->fd());
-  if (!file) return unusable_snapshot(file.status());
-  return std::move(*file);
-}
-
-// Returns false if `later` has a key from the time of `revision` that `earlier` does not have so.
-bool can_descend(const kv::DataPage& later, const kv::DataPage& earlier, uint64_t revision) {
-  const auto keys_of = [](const kv::DataPage& page) {
-    std::map<Bytes, kv::KeyChange> keys;
-    const Result<std::vector<kv::FeedRecord>> records = kv::decode_feed(page.data);
-    for (size_t i = 0; records && i < records->size(); i++) {
-      if (const auto* key = std::get_if<kv::KeyChange>(&(*records)[i])) keys[key->key] = *key;
-    }
-    return keys;
-  };
-  std::map<Bytes, kv::KeyChange> known = keys_of(earlier);
-  return std::ranges::all_of(keys_of(later), [&](const auto& entry) {
-    const auto& [key, now] = entry;
-    if (now.create_revision > revision || (!earlier.next.empty() && key >= earlier.next))
-      return true;
-    const kv::KeyChange& then = known[key];
-    return now.create_revision == then.create_revision &&
-           (now.revision > revision || (now.revision == then.revision && now.value == then.value));
-  });
-}
+constexpr std::chrono::seconds kLogCheckInterval{1};
 
 class EtcdSource final : public Source {
  public:
-  EtcdSource(etcd::Client* calls, etcd::Client watch, std::chrono::milliseconds patience,
-             client::CancelToken cancel)
-      : calls_(*calls), watch_(std::move(watch)), patience_(patience), cancel_(std::move(cancel)) {}
+  EtcdSource(etcd::Client* calls, etcd::Client watch, EtcdContext* context,
+             std::chrono::milliseconds patience, client::CancelToken cancel)
+      : calls_(*calls),
+        watch_(std::move(watch)),
+        context_(*context),
+        patience_(patience),
+        cancel_(std::move(cancel)) {}
 
   client::Result<kv::MirrorStatus> status() override {
     const auto header = read_etcd_header(calls_);
     if (!header) return header.error();
     if (!is_auth_on_) {
-      // etcd 3.4 has no AuthStatus.  A login without a name fails in either case.
-      const Failure why = failure_of(calls_.call<pb::AuthenticateResponse>(
-          "/etcdserverpb.Auth/Authenticate", pb::AuthenticateRequest()));
-      if (why && why->code != "auth_off" && why->code != "login_failed") return *why;
-      is_auth_on_ = !why || why->code != "auth_off";
+      const client::Result<bool> is_on = calls_.is_auth_on();
+      if (!is_on) return is_on.error();
+      is_auth_on_ = *is_on;
     }
     kv::MirrorStatus status;
     status.cluster_id = fmt::format("etcd-{:x}", header->cluster_id());
@@ -96,35 +49,81 @@ class EtcdSource final : public Source {
   }
 
   Failure prepare_base() override {
+    if (base_) return std::nullopt;
+    const Clock::time_point began = Clock::now();
     client::Result<etcd::File> file = download_snapshot(calls_, patience_);
     if (!file) return file.error();
+    client::Result<EtcdRules> rules = read_etcd_rules(*file, began);
     Result<etcd::State> state = etcd::State::load(std::move(*file), [this](uint64_t) {
       return cancel_.is_cancelled() ? Status(Code::kCancelled) : Status();
     });
     if (!state) return unusable_snapshot(state.status());
+    if (!rules) return rules.error();
+    context_.rules = std::move(*rules);
     base_.emplace(std::move(*state));
     return std::nullopt;
   }
 
+  Failure check_base(Cluster& standby) override {
+    const client::Result<kv::MirrorStatus> its = standby.status();
+    if (!its || its->role != kv::MirrorRole::kStandby) return failure_of(its);
+    if (Failure failed = prepare_base()) return failed;
+    const client::Result<uint64_t> replaced = count_replaced_keys(*base_, standby, *its);
+    if (!replaced) return replaced.error();
+    const client::Result<EtcdProgress> progress = read_etcd_progress(calls_);
+    if (!progress) return progress.error();
+    if (progress->contradicts(mark_of(its->position)))
+      return etcd_diverged(its->position.revision, "its log has too few entries for its revision");
+    if (*replaced == 0) return std::nullopt;
+    // A rollback that later writes have covered looks the same as an ordinary compaction.
+    const std::string doubt = fmt::format(
+        "the new base deletes or replaces {} of the standby's keys, and cannot prove that etcd's "
+        "clients did so",
+        *replaced);
+    const client::Result<std::string> path = keep_state(standby, context_.keep);
+    Failure failed = failure_of(path);
+    if (!failed) context_.log(doubt + "; the old state is kept in " + *path);
+    if (failed && failed->code == "not_kept") {
+      failed->message = doubt + "; the old state cannot be kept: " + failed->message +
+                        ". To discard it, pass --force";
+    }
+    return failed;
+  }
+
   Failure read_base(const kv::PairSink& sink) override {
-    if (Failure failed = base_ ? Failure() : prepare_base()) return failed;
-    const Status status = base_->for_each_pair(sink);
+    if (Failure failed = prepare_base()) return failed;
+    const Status status = base_->for_each_pair([&](uint32_t table, Bytes key, Bytes value) {
+      return table == kv::kTableSystem ? sink(table, key, with_generation(key, value))
+                                       : sink(table, key, value);
+    });
+    context_.base = {base_->summary().revision, base_->summary().applied_index};
     base_.reset();
     return status.ok() ? Failure() : unusable_snapshot(status);
   }
 
   client::Result<kv::FeedPage> read_feed(const kv::FeedQuery& query, Cluster& standby) override {
-    Failure failed;
-    if (!feed_ || feed_->position() != query.from) {
-      failed = check_history(query, standby);
-      if (!failed) failed = feed_.emplace(&calls_, &watch_, &standby, patience_).open(query);
-    }
-    client::Result<kv::FeedPage> page = failed ? *failed : feed_->read();
+    const Failure failed =
+        feed_ && feed_->position() == query.from ? check_log() : open_feed(query, standby);
+    client::Result<kv::FeedPage> page = failed ? *failed : read_page(query.from);
     if (!page) feed_.reset();
     return page;
   }
 
+  client::Result<bool> is_orphan(const kv::KeyChange& key) override {
+    if (!leases_) {
+      const auto listed = list_etcd_leases(calls_);
+      if (!listed) return listed.error();
+      leases_.emplace(listed->begin(), listed->end());
+    }
+    if (!leases_->contains(key.lease)) return true;
+    // A lease that was granted again with the same id does not have the key.
+    const auto lease = read_etcd_lease(calls_, key.lease, /*with_keys=*/true);
+    if (!lease) return lease.error();
+    return std::count(lease->keys().begin(), lease->keys().end(), key.key) == 0;
+  }
+
   client::Result<kv::DataPage> read_digests(const kv::DigestQuery& query) override {
+    leases_.reset();
     const std::string unbounded(1, '\0');
     pb::RangeRequest request;
     request.set_key(std::max({unbounded, query.prefix, query.start}));
@@ -151,61 +150,75 @@ class EtcdSource final : public Source {
   }
 
  private:
-  // etcd derives its cluster id from its flags, so one that was restored or created again can have
-  // the same.  This compares a sample: the first keys, and the last one that changed.
-  Failure check_history(const kv::FeedQuery& query, Cluster& standby) {
-    const uint64_t revision = query.from.revision;
-    Failure failed =
-        check_sample({revision, query.prefixes.empty() ? "" : query.prefixes.front()}, standby);
-    const std::string last = failed ? "" : key_changed_at(standby, revision);
-    return last.empty() ? failed : check_sample({revision, last}, standby);
+  // etcd has no stored results, so FeedPosition::requests holds the index of its log instead.
+  EtcdMark mark_of(const kv::FeedPosition& position) const {
+    const bool is_base = position.requests == 0 && position.revision == context_.base.revision;
+    return is_base ? context_.base : EtcdMark{position.revision, position.requests};
   }
 
-  Failure check_sample(const kv::DigestQuery& copied, Cluster& standby) {
-    const client::Result<kv::DataPage> own = standby.ask(copied);
-    if (!own) return own.error();
-    client::Result<kv::DataPage> its = read_digests(copied);
-    const Failure unread = failure_of(its);
-    if (unread && unread->code == "compacted") its = read_digests({.prefix = copied.prefix});
-    if (!its && its.error().code != "future_revision") return its.error();
-    if (its && can_descend(*its, *own, copied.revision) &&
-        (unread || can_descend(*own, *its, copied.revision)))
-      return unread;
-    return refusal(fmt::format("etcd does not have the state that was copied up to revision {}: it "
-                               "was restored or created again",
-                               copied.revision),
-                   "mirror_diverged");
+  Failure open_feed(const kv::FeedQuery& query, Cluster& standby) {
+    const client::Result<kv::MirrorStatus> its = standby.status();
+    if (!its) return its.error();
+    rules_.begin(*its);
+    const client::Result<EtcdProgress> progress = read_etcd_progress(calls_);
+    if (!progress) return progress.error();
+    index_ = progress->applied_index;
+    const EtcdMark mark = mark_of(query.from);
+    const bool is_suspect = mark.index == 0 || progress->contradicts(mark);
+    if (Failure failed = check_etcd_keys(*this, standby, query, is_suspect)) return failed;
+    return feed_.emplace(&calls_, &watch_, &standby, patience_).open(query);
+  }
+
+  // The calls reconnect silently, also to an etcd that was restored meanwhile.
+  Failure check_log() {
+    if (Clock::now() < next_log_check_) return std::nullopt;
+    next_log_check_ = Clock::now() + kLogCheckInterval;
+    const client::Result<EtcdProgress> progress = read_etcd_progress(calls_);
+    if (!progress) return progress.error();
+    if (progress->contradicts({head_, index_}))
+      return refusal("the log of etcd has started again", "mirror_changed");
+    index_ = progress->applied_index;
+    return std::nullopt;
+  }
+
+  client::Result<kv::FeedPage> read_page(const kv::FeedPosition& from) {
+    client::Result<kv::FeedPage> page = feed_->read();
+    if (!page) return page;
+    if (Failure failed = rules_.add_to(&*page, from.revision, index_)) return *failed;
+    head_ = page->head.revision;
+    // The head was read after the index, so the two form a mark.
+    if (page->next.revision >= head_ && index_ > from.requests &&
+        (from.requests == 0 || !page->records.empty())) {
+      page->next.requests = index_;
+      kv::append_feed_record(page->next, &page->records);
+    }
+    feed_->move_to(page->next);
+    return page;
   }
 
   etcd::Client& calls_;
   etcd::Client watch_;
+  EtcdContext& context_;
   const std::chrono::milliseconds patience_;
   const client::CancelToken cancel_;
   std::optional<bool> is_auth_on_;
   std::optional<etcd::State> base_;
   std::optional<EtcdFeed> feed_;
+  EtcdRulesFollower rules_{&calls_, &context_, patience_};
+  uint64_t index_ = 0, head_ = 0;  // etcd's latest known log index and revision
+  Clock::time_point next_log_check_;
+  std::optional<std::set<uint64_t>> leases_;  // since the latest page of digests
   int64_t range_keys_ = kEtcdRangeKeysFirst;
 };
 
 }  // namespace
 
-client::Result<std::unique_ptr<Source>> etcd_source(etcd::Client* calls,
+client::Result<std::unique_ptr<Source>> etcd_source(etcd::Client* calls, EtcdContext* context,
                                                     std::chrono::milliseconds patience,
                                                     const client::CancelToken& cancel) {
   client::Result<etcd::Client> watch = calls->sibling(cancel, kWatchMessageBytesMax);
   if (!watch) return watch.error();
-  return {std::make_unique<EtcdSource>(calls, std::move(*watch), patience, cancel)};
-}
-
-client::Result<kv::SystemEvent> read_etcd_rules(etcd::Client& client,
-                                                std::chrono::milliseconds patience) {
-  const client::Result<etcd::File> file = download_snapshot(client, patience);
-  if (!file) return file.error();
-  const auto records = etcd::read_auth_records(*file);
-  if (!records) return unusable_snapshot(records.status());
-  kv::SystemEvent event{.has_all_rules = true};
-  for (const auto& [key, value] : *records) event.add(key, value);
-  return event;
+  return {std::make_unique<EtcdSource>(calls, std::move(*watch), context, patience, cancel)};
 }
 
 }  // namespace kvstore::mirror

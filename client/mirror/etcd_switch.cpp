@@ -7,6 +7,7 @@
 
 #include "etcd/state.hpp"
 #include "kv/records/lease_records.hpp"
+#include "mirror/etcd_context.hpp"
 #include "mirror/etcd_leases.hpp"
 #include "mirror/pump.hpp"
 #include "mirror/verify.hpp"
@@ -32,13 +33,19 @@ Failure apply_event(Side& standby, const kv::SystemEvent& event) {
 
 Failure copy_etcd_rules(Side& from, Side& to) {
   if (to.status().peer.own_rules) return std::nullopt;
-  const auto rules = read_etcd_rules(from.etcd_client(), from.options().client.timeout);
-  return rules ? apply_event(to, *rules) : rules.error();
+  EtcdContext& context = *from.options().etcd;
+  EtcdRulesFollower follower(&from.etcd_client(), &context, from.options().client.timeout);
+  if (Failure failed = follower.refresh()) return failed;
+  if (!context.rules->problem.empty()) return refusal(context.rules->problem);
+  kv::SystemEvent event = context.rules->event;
+  event.end = to.status().position.events + 1;  // older rules from a running mirror then fail
+  return apply_event(to, event);
 }
 
 // The feed misses the newest leases, and the new TTL of an id that was granted again.
-Failure copy_etcd_ttls(Side& from, Side& to, const LeaseTtls& expected, const Log& log) {
-  auto ttls = renew_etcd_leases(from.etcd_client());
+Failure copy_etcd_ttls(EtcdLeaseKeeper& keeper, Side& to, const LeaseTtls& expected,
+                       const Log& log) {
+  auto ttls = keeper.renew_all();
   if (!ttls) return ttls.error();
   std::erase_if(*ttls, [](const auto& lease) { return lease.second == 0; });
   const auto ended = std::ranges::count_if(
@@ -57,7 +64,7 @@ Failure copy_etcd_ttls(Side& from, Side& to, const LeaseTtls& expected, const Lo
   return apply_event(to, event);
 }
 
-Failure complete_copy(Side& from, Side& to, const LeaseTtls& leases, const Log& log) {
+Failure complete_copy(Side& from, Side& to, const Log& log) {
   const client::Result<Comparison> equal = compare_sides(from, to);
   if (!equal) return equal.error();
   log(fmt::format("Both sides are equal at revision {}.", equal->revision));
@@ -66,8 +73,10 @@ Failure complete_copy(Side& from, Side& to, const LeaseTtls& leases, const Log& 
         "Warning: the longest key has {} bytes. Raise limits.key_bytes_max on the servers.",
         equal->longest_key_bytes));
   }
-  const Failure failed = copy_etcd_rules(from, to);
-  return failed ? failed : copy_etcd_ttls(from, to, leases, log);
+  // The previous page may have added a lease that etcd lacks.  The next one removes it.
+  Failure failed = catch_up(from.source(), to);
+  if (failed || (failed = to.refresh())) return failed;
+  return copy_etcd_rules(from, to);
 }
 
 Error still_changes(Side& standby) {
@@ -77,6 +86,30 @@ Error still_changes(Side& standby) {
                              key.empty() ? "" : ", such as the key '" + key + "'", revision));
 }
 
+std::string still_renewed(const LeaseGroup& leases) {
+  return fmt::format(
+      "a client still renews {} in etcd: stop it, or kvstore may grant its lock to another client",
+      leases.text());
+}
+
+void warn_of_leases(const LeaseFindings& found, const Log& log) {
+  if (found.unrelated.count != 0) {
+    log(fmt::format("Warning: a client still renews {} in etcd, which has no copied key.",
+                    found.unrelated.text()));
+  }
+  if (found.unknown.count != 0) {
+    log(fmt::format(
+        "Warning: the switch was too short to tell whether a client still renews {}. Stop etcd "
+        "now, or such a client keeps a lock that kvstore grants again after its TTL.",
+        found.unknown.text()));
+  }
+  if (found.idle.count != 0) {
+    log(fmt::format(
+        "No client has renewed {} for half of its TTL, so its holder counts as stopped.",
+        found.idle.text()));
+  }
+}
+
 }  // namespace
 
 Failure switch_etcd(Side& from, Side& to, std::chrono::milliseconds patience, const Log& log) {
@@ -84,25 +117,46 @@ Failure switch_etcd(Side& from, Side& to, std::chrono::milliseconds patience, co
   client::Result<etcd::Client> renewer = from.etcd_client().sibling(cancel);
   if (!renewer) return renewer.error();
   renewer->prefer_leader();  // a follower forwards one renewal at a time
-  const auto leases = renew_etcd_leases(*renewer);
+  EtcdLeaseKeeper keeper(std::move(*renewer), cancel, to.status().peer.prefixes);
+  const auto leases = keeper.start();
   if (!leases) return leases.error();
-  const EtcdLeaseKeeper keeper(std::move(*renewer), cancel);
 
   const uint64_t& revision = from.status().head.revision;
   const Clock::time_point deadline = Clock::now() + patience;
-  for (bool is_first = true;; is_first = false) {
+  for (std::string last_line;;) {
     const uint64_t before = revision;
     std::this_thread::sleep_for(kQuietTime);
     Failure failed = catch_up(from.source(), to);
     if (failed || (failed = to.refresh()) || (failed = from.refresh())) return failed;
-    if (revision == before) {
-      if ((failed = complete_copy(from, to, *leases, log)) || (failed = from.refresh()))
+    LeaseFindings found = keeper.findings();
+    const bool is_late = Clock::now() > deadline;
+    if (revision == before && found.renewed.count == 0 && !found.needs_time &&
+        (is_late || !found.has_unknown_lock)) {
+      if ((failed = complete_copy(from, to, log)) ||
+          (failed = copy_etcd_ttls(keeper, to, *leases, log)))
         return failed;
-      if (revision == before) return promote_at(to, from.status().head);
+      found = keeper.findings();
+      if ((failed = from.refresh())) return failed;
+      if (revision == before && found.renewed.count == 0) {
+        warn_of_leases(found, log);
+        return promote_at(to, from.status().head);
+      }
     }
-    if (Clock::now() > deadline) return still_changes(to);
-    if (is_first) log("Waiting for the writers of etcd to stop.");
+    if (is_late && revision != before) return still_changes(to);
+    if (is_late && found.renewed.count != 0) return refusal(still_renewed(found.renewed));
+    const std::string line = revision != before ? "Waiting for the writers of etcd to stop."
+                             : found.renewed.count != 0
+                                 ? "Waiting, because " + still_renewed(found.renewed) + "."
+                                 : "Waiting to see whether etcd's leases are in use.";
+    if (std::exchange(last_line, line) != line) log(line);
   }
+}
+
+void warn_of_renewals(Side& former, const Side& primary) {
+  EtcdContext& context = *former.options().etcd;
+  if (context.renewals.observe(former.etcd_client(), primary.status().peer.prefixes)) return;
+  const LeaseGroup renewed = context.renewals.findings().renewed;
+  if (renewed.count != 0) context.warn(still_renewed(renewed));
 }
 
 }  // namespace kvstore::mirror

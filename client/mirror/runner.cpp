@@ -9,6 +9,7 @@
 #include "backup/agent/metrics_server.hpp"
 #include "lib/setup_errors.hpp"
 #include "mirror/base_copy.hpp"
+#include "mirror/etcd_switch.hpp"
 #include "mirror/pairing.hpp"
 #include "mirror/pump.hpp"
 #include "mirror/verify.hpp"
@@ -150,6 +151,8 @@ class Runner {
       Failure failed = monitor_.has_diverged ? recheck_divergence(source, target)
                                              : failure_of(compare_sides(source, target));
       if (!failed || needs_base(*failed)) failed = catch_up(source.source(), target);
+      if (failed && needs_base(*failed)) failed = source.source().check_base(target.cluster());
+      if (failed && failed->code == "not_kept") return start(source, target);
       if (failed && (failed->code == "mirror_diverged" || failed->code == "differs")) {
         monitor_.has_diverged = true;
         return start(source, target);
@@ -193,6 +196,10 @@ class Runner {
       monitor_.set_activity("the standby needs a new base: " + error.message);
       return look_again();
     }
+    if (Failure failed = source.source().check_base(standby.cluster())) {
+      if (failed->code == "mirror_diverged") monitor_.has_diverged = true;
+      return *failed;
+    }
     if (!lacks_space_) monitor_.set_error("");
     monitor_.set_activity("copying a base " + route);
     monitor_.on_head(Clock::now() - std::chrono::milliseconds(source.status().current_lag_ms),
@@ -223,6 +230,7 @@ class Runner {
   }
 
   Error fence(Side& former, const Side& primary) {
+    if (former.options().is_etcd) warn_of_renewals(former, primary);
     const uint64_t left_at = primary.status().position.revision;
     if (former.options().is_etcd && former.status().head.revision == left_at)
       return waiting(primary.address() + " is the primary now: stop etcd and this mirror");

@@ -40,7 +40,7 @@ Failure Side::connect(const client::CancelToken& cancel) {
     client::Result<etcd::Client> client = etcd::Client::create(options_.client, cancel);
     if (!client) return client.error();
     etcd_ = std::make_unique<etcd::Client>(std::move(*client));
-    auto source = etcd_source(etcd_.get(), options_.client.timeout, cancel);
+    auto source = etcd_source(etcd_.get(), options_.etcd.get(), options_.client.timeout, cancel);
     if (!source) return source.error();
     source_ = std::move(*source);
   } else {
@@ -70,7 +70,10 @@ Failure Side::refresh() {
   }
   if (error.code == "tls_required" && options_.is_etcd)
     error.message += ", or run this command on a member of etcd, with its loopback address";
-  if (error.code == "no_user") error.message += ": etcd has auth on, so pass --from-user root";
+  if (error.code == "no_user")
+    error.message +=
+        ": etcd has auth on, so pass --from-user root. Until then, a standby keeps its old users, "
+        "and serves anyone if it was copied with auth off";
   if (error.http_status != 0) error.message = address() + ": " + error.message;
   return error;
 }

@@ -11,6 +11,7 @@ namespace kvstore::mirror {
 struct SideOptions {
   client::ClientOptions client;
   bool is_etcd = false;
+  std::shared_ptr<EtcdContext> etcd = {};  // required for etcd
 
   // Returns the servers and the keyspace, for messages.
   std::string address() const;

@@ -64,7 +64,7 @@ const Rule kRules[] = {
      {"base", "seal", "kv", "migration", "wire"},
      {"kvstore/client/", kText},
      {"boost/"}},
-    {"client/mirror/", "", {"base", "kv", "wire"}, {"kvstore/client/", kText}, {"boost/"}},
+    {"client/mirror/", "", {"base", "seal", "kv", "wire"}, {"kvstore/client/", kText}, {"boost/"}},
     {"client/restore/", "", {"base", "seal", "kv", "wire"}, {"kvstore/client/"}, {"boost/"}},
     {"client/",
      "client/cli/",

@@ -114,6 +114,10 @@ func (c Cluster) MirrorAgent(mirror *api.KvstoreMirror, root, source *corev1.Sec
 	p.flag("to-tls", p.mountUser("to", c.SecretName(Root)))
 	if servers := strings.Join(from.Servers, ","); from.Etcd {
 		p.flag("from-etcd", servers)
+		// The mirror saves the standby before a new base, and refuses to do that in plaintext.
+		if c.Spec.Encryption != nil {
+			p.env("KVSTORE_MIRROR_KEY_FILE", p.mountKey("encryption", c.Spec.Encryption.SecretName))
+		}
 	} else {
 		p.flag("from", servers)
 	}

@@ -1,0 +1,96 @@
+#include "mirror/kept_state.hpp"
+
+#include <algorithm>
+#include <cstdlib>
+
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "backup/directory.hpp"
+#include "seal/sealed_file.hpp"
+#include "wire/handshake.hpp"
+#include "wire/snapshot_file.hpp"
+
+namespace kvstore::mirror {
+namespace {
+
+constexpr size_t kKeptStatesMax = 3;
+constexpr Bytes kKeptPrefix = "standby-";
+
+Error not_kept(const Status& why) {
+  return refusal(why.message() + ": make room, or pass another --keep-dir", "not_kept");
+}
+
+Result<std::string> default_directory() {
+  const char* parent = std::getenv("TMPDIR");
+  // Only /var/tmp outlasts a reboot, but a container may have it read-only.
+  if (parent == nullptr || *parent == '\0')
+    parent = ::access("/var/tmp", W_OK) == 0 ? "/var/tmp" : "/tmp";
+  std::string path = fmt::format("{}/kvstore-mirror-{}", parent, ::geteuid());
+  struct stat info {};
+  if ((::mkdir(path.c_str(), 0700) != 0 && errno != EEXIST) || ::lstat(path.c_str(), &info) != 0)
+    return backup::file_error(path);
+  if (S_ISDIR(info.st_mode) && info.st_uid == ::geteuid()) return path;
+  return invalid(path + " is not a directory of this user");
+}
+
+client::Result<wire::SnapshotFileHeader> download_state(Cluster& standby, const seal::KeyPtr& key,
+                                                        backup::ScratchFile* file) {
+  std::optional<seal::FileWriter> encrypter;
+  if (key) encrypter.emplace(key);
+  wire::SnapshotFileReader reader;
+  Status written;
+  bool is_intact = true;
+  const auto saved = standby.client().save_snapshot({}, [&](uint64_t offset, Bytes bytes) {
+    is_intact = offset == reader.bytes() && reader.feed(bytes).ok();
+    written = file->append(encrypter ? encrypter->feed(bytes) : bytes);
+    return is_intact && written.ok();
+  });
+  if (written.ok() && encrypter) written = file->append(encrypter->finish());
+  if (!written.ok()) return not_kept(written);
+  if (is_intact && !saved) return saved.error();
+  if (is_intact && reader.finish().ok()) return *reader.header();
+  return Error{client::ErrorKind::kUnreachable, "connection_lost", "its snapshot is incomplete"};
+}
+
+// Also removes what a crash has left.
+Status remove_oldest(const std::string& folder) {
+  backup::Directory directory(folder);
+  Result<std::vector<backup::StoredFile>> files = directory.list();
+  if (!files) return files.status();
+  std::ranges::sort(*files, std::greater(), &backup::StoredFile::path);
+  std::vector<std::string> old;
+  size_t count = 0;
+  for (const backup::StoredFile& file : *files) {
+    if (!file.path.starts_with(kKeptPrefix)) continue;
+    if (file.path.ends_with(backup::kPartSuffix) || ++count > kKeptStatesMax)
+      old.push_back(file.path);
+  }
+  return directory.remove(old);
+}
+
+}  // namespace
+
+client::Result<std::string> keep_state(Cluster& standby, const KeepOptions& options) {
+  const client::Result<kv::MirrorStatus> its = standby.status();
+  if (!its) return its.error();
+  if (!its->stores_plaintext && !options.key)
+    return refusal("it is encrypted, or its version does not tell: pass --key-file", "not_kept");
+  const Result<std::string> root =
+      options.directory.empty() ? default_directory() : Result<std::string>(options.directory);
+  Result<backup::ScratchFile> file = root ? backup::ScratchFile::create() : root.status();
+  if (!file) return not_kept(file.status());
+  const auto header = download_state(standby, options.key, &*file);
+  if (!header) return header.error();
+  const std::string folder = wire::cluster_id_text(header->cluster);
+  // A base that fails again and again therefore displaces no other file.
+  const std::string path =
+      fmt::format("{}/{}{:016}.snapshot", folder, kKeptPrefix, header->revision);
+  Status status = backup::Directory(*root).put(path, *file);
+  if (status.ok()) status = remove_oldest(*root + "/" + folder);
+  if (!status.ok()) return not_kept(status);
+  return *root + "/" + path;
+}
+
+}  // namespace kvstore::mirror

@@ -1,0 +1,91 @@
+"""Goal: each revocation in etcd reaches its standby.
+
+Method: changes the users of the real etcd of $ETCD, and reads the standby with their sessions.
+"""
+import contextlib
+
+import grpc
+from etcd_test import TlsEtcd
+from harness import Cluster, Etcd, Stream, basic, equal, wait_for
+from harness.pki import Pki
+from mirrors import Mirror, as_root, copy_once, keys, mirror, ok, request, status
+
+
+def run(etcd, *lines):
+    for line in lines:
+        etcd.etcdctl(*line.split())
+
+
+def secure(etcd, target, *names):
+    """Turns auth on.  Each user can read the key k through a role of the same name."""
+    for name in names:
+        run(etcd, f"user add {name}:old", f"role add {name}", f"role grant-permission {name} read k",
+            f"user grant-role {name} {name}")
+    run(etcd, "user add root:secret", "auth enable", "--user=root:secret put k v")
+    etcd.use(authorization=basic("root", "secret"))
+    return logins(target)
+
+
+def logins(target):
+    return [*as_root(target, "from", "secret"), *as_root(target, "to", "secret")]
+
+
+def session(target, name, password="old"):
+    token = ok(target[0], "POST", "/auth/login", {"user": name, "password": password})["token"]
+    return target[0].using(authorization="Bearer " + token)
+
+
+def await_read(user, code, key="k"):
+    wait_for(f"status {code}", lambda: request(user, "GET", "/kv/" + key)[0] == code)
+
+
+def test_revocations_arrive():
+    names = ["deleted", "demoted", "limited", "changed", "again", "offline", "kept"]
+    with Etcd("--bcrypt-cost=4") as etcd, Cluster() as target:
+        flags = secure(etcd, target, *names)
+        with Mirror(etcd, target, *flags) as running:
+            running.await_log("copying changes")
+            users = {name: session(target, name) for name in names}
+            run(etcd, "user delete deleted", "user revoke-role demoted demoted", "role revoke-permission limited k")
+            for name, code in ("deleted", 401), ("demoted", 403), ("limited", 403):
+                await_read(users[name], code)
+            etcd.etcdctl("user", "passwd", "changed", "--interactive=false", input="new\n")
+            await_read(users["changed"], 401)
+            await_read(session(target, "changed", "new"), 200)
+        run(etcd, "user delete offline", "user delete again", "user add again:old", "user grant-role again again")
+        with Mirror(etcd, target, *flags) as running:
+            for name, code in ("offline", 401), ("again", 401), ("kept", 200):
+                await_read(users[name], code)
+            equal(running.bases(), 0)
+
+
+def test_auth_is_turned_on_later():
+    pki = Pki()
+    root = pki.user("root")  # with this certificate, no call of the mirror fails
+    tls = [f"--from-cacert={root}/ca.crt", f"--from-cert={root}/client.crt", f"--from-key={root}/client.key"]
+    for source, flags in (Etcd("--bcrypt-cost=4"), []), (TlsEtcd(pki), tls):
+        with source as etcd, Cluster() as target, Mirror(etcd, target, *flags, *logins(target)) as running:
+            running.await_log("copying changes")
+            with Stream(target[0].watch.Watch) as anyone:
+                anyone.send(create_request={"key": b"k"})
+                assert anyone.receive().created
+                secure(etcd, target)
+                with contextlib.suppress(grpc.RpcError):
+                    assert anyone.receive().canceled
+            await_read(target[0], 401)
+            target.use(authorization=basic("root", "secret"))
+            await_read(target[0], 200)
+            reported = status(target)["report_time_ms"]
+            wait_for("a report", lambda target=target, reported=reported: status(target)["report_time_ms"] > reported)
+
+
+def test_the_last_user_and_a_mirror_without_a_login():
+    with Etcd("--bcrypt-cost=4") as etcd, Cluster() as target:
+        run(etcd, "user add last:x")
+        copy_once(etcd, target)
+        run(etcd, "user delete last", "put earlier v")
+        copy_once(etcd, target)
+        equal(target.etcdctl("user", "list"), "")
+        secure(etcd, target)
+        assert "serves anyone" in mirror("run", etcd, target, code=6)
+        equal(keys(target), ["earlier"])
