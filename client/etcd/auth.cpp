@@ -94,6 +94,8 @@ class AuthConverter {
     }
     put_role(entry.key, std::move(permissions));
     if (records_.back().second.size() <= auth::kRecordBytesMax) return Status();
+    records_.pop_back();
+    roles_.erase(std::string(entry.key));
     return refuse("role", entry.key, exceeds(auth::kRecordBytesMax, "bytes"));
   }
 
@@ -164,7 +166,7 @@ class AuthConverter {
 
 }  // namespace
 
-Result<std::vector<kv::auth::Record>> read_auth_records(const File& file) {
+Result<std::vector<kv::auth::Record>> read_auth_records(const File& file, std::string* skipped) {
   const Bolt& bolt = file.bolt();
   bool is_on = false;
   uint64_t revision = 0;
@@ -179,10 +181,17 @@ Result<std::vector<kv::auth::Record>> read_auth_records(const File& file) {
     return Status();
   });
   AuthConverter converter;
+  const auto or_skip = [skipped](Status added) {
+    if (skipped == nullptr || added.code() != Code::kUnsupported) return added;
+    if (skipped->empty()) *skipped = added.message();
+    return Status();
+  };
   if (status.ok())
-    status = bolt.scan("authRoles", [&](const auto& entry) { return converter.add_role(entry); });
+    status = bolt.scan("authRoles",
+                       [&](const auto& entry) { return or_skip(converter.add_role(entry)); });
   if (status.ok())
-    status = bolt.scan("authUsers", [&](const auto& entry) { return converter.add_user(entry); });
+    status = bolt.scan("authUsers",
+                       [&](const auto& entry) { return or_skip(converter.add_user(entry)); });
   return status.ok() ? converter.finish(is_on, revision) : status;
 }
 

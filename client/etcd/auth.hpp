@@ -14,7 +14,9 @@ inline constexpr uint64_t kNextAuthNumber = uint64_t{1} << 39;
 
 // Returns the records below "auth/" in the order of their keys, or none if etcd has no users and
 // no roles.  Reads no keys.  The settings have etcd's auth revision, a new random secret and, as in
-// a backup, no session secret.
-Result<std::vector<kv::auth::Record>> read_auth_records(const File& file);
+// a backup, no session secret.  With `skipped`, a user or role that cannot be converted is left
+// out, and the first such reason is stored there.
+Result<std::vector<kv::auth::Record>> read_auth_records(const File& file,
+                                                        std::string* skipped = nullptr);
 
 }  // namespace kvstore::etcd

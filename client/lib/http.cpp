@@ -144,8 +144,10 @@ bool is_marked(const Poco::Net::HTTPResponse& head) {
 bool is_plausible(const HttpRequest& request, const HttpResponse& head) {
   const std::string_view type = head.header("Content-Type");
   if (!request.sink)
-    return type.starts_with(request.target.starts_with("/api/v1/metrics") ? "text/plain"
-                                                                          : "application/json");
+    return type.starts_with(request.target.starts_with("/api/v1/metrics") ||
+                                    request.target == "/metrics"
+                                ? "text/plain"
+                                : "application/json");
   if (!request.target.starts_with("/api/v1/kv/"))
     return type == "application/x-ndjson" || request.target.starts_with("/api/v1/admin/snapshot");
   return type == "application/octet-stream" && read_etag(head) != 0;

@@ -34,7 +34,7 @@ client::Result<EtcdRules> read_etcd_rules(const etcd::File& file, Clock::time_po
   rules.download_time = rules.read_at - began;
   const Result<std::string> revision = file.bolt().get("auth", "authRevision");
   const Result<std::string> version = file.bolt().get("cluster", "clusterVersion");
-  auto records = etcd::read_auth_records(file);
+  auto records = etcd::read_auth_records(file, &rules.problem);
   for (const Status& s : {revision.status(), version.status(), records.status()}) {
     if (!s.ok()) return refusal("the standby's users cannot follow those of etcd: " + s.message());
   }

@@ -3,6 +3,7 @@
 Method: changes the users of the real etcd of $ETCD, and reads the standby with their sessions.
 """
 import contextlib
+import re
 
 import grpc
 from etcd_test import TlsEtcd
@@ -89,3 +90,28 @@ def test_the_last_user_and_a_mirror_without_a_login():
         secure(etcd, target)
         assert "serves anyone" in mirror("run", etcd, target, code=6)
         equal(keys(target), ["earlier"])
+
+
+def test_a_user_that_cannot_be_converted():
+    with Etcd("--bcrypt-cost=4") as etcd, Cluster() as target:
+        flags = secure(etcd, target, "deleted")
+        with Mirror(etcd, target, *flags) as running:
+            running.await_log("copying changes")
+            user = session(target, "deleted")
+            run(etcd, f"user add {'a' * 129}:x", "user delete deleted")
+            await_read(user, 401)
+            running.await_log("not copied to the standby: user 'aaa")
+            assert "change or delete it" in mirror("switch", etcd, target, *flags, code=5)
+
+
+def test_unchanged_users_need_no_snapshot():
+    with Etcd("--bcrypt-cost=4") as etcd, Cluster() as target:
+        flags = secure(etcd, target)
+        with Mirror(etcd, target, *flags) as running:
+            running.await_log("copying changes")
+            root = session(target, "root", "secret")
+            for number in range(10):
+                run(etcd, f"put {number} v")
+                await_read(root, 200, str(number))
+            metrics = etcd.request("GET", "/metrics")[1].decode()
+            equal(re.findall(r'grpc_server_started_total\{grpc_method="Snapshot".* (\d+)', metrics), ["1"])
