@@ -62,6 +62,7 @@ class ImportWriter {
         err_(io.err),
         keep_existing_(options.keep_existing),
         dry_run_(options.dry_run),
+        deletes_(options.deletes_keys),
         preview_(options.format == Format::kTable ? &io.out : nullptr) {}
 
   // Returns false on error.
@@ -73,8 +74,9 @@ class ImportWriter {
     if (entry.value.size() > kImportValueBytesMax) return flush() && put(entry);
     bytes_ += bytes;
     last_ = entry.number;
-    puts_.push_back(
-        client::Operation::put(std::move(entry.key), std::move(entry.value), {0, entry.ttl}));
+    puts_.push_back(deletes_ ? client::Operation::del(std::move(entry.key))
+                             : client::Operation::put(std::move(entry.key), std::move(entry.value),
+                                                      {0, entry.ttl}));
     puts_.back().condition.absent = keep_existing_;
     return true;
   }
@@ -85,8 +87,11 @@ class ImportWriter {
     if (!done) return fail_with(done.error());
     for (size_t i = 0; i < puts_.size(); ++i) {
       const client::OperationResult& result = done->results[i];
-      if (dry_run_ && (!result.error || result.error->kind == client::ErrorKind::kNotFound)) {
+      const bool has_run = !result.error || result.error->kind == client::ErrorKind::kNotFound;
+      if (dry_run_ && has_run) {
         preview(puts_[i].range.key, /*exists=*/!result.items.empty());
+      } else if (deletes_ && has_run) {
+        written_ += result.count;
       } else if (!count(puts_[i].range.key, result.error)) {
         return false;
       }
@@ -141,8 +146,12 @@ class ImportWriter {
   }
 
   void preview(const std::string& key, bool exists) {
+    if (deletes_ && !exists) return;
     ++(exists && keep_existing_ ? kept_ : written_);
-    const char* action = !exists ? "create " : keep_existing_ ? "keep   " : "replace";
+    const char* action = deletes_         ? "delete "
+                         : !exists        ? "create "
+                         : keep_existing_ ? "keep   "
+                                          : "replace";
     if (preview_ != nullptr) *preview_ << action << "  " << escape(key) << '\n';
   }
 
@@ -182,7 +191,7 @@ class ImportWriter {
 
   client::Client& client_;
   std::ostream& err_;
-  const bool keep_existing_, dry_run_;
+  const bool keep_existing_, dry_run_, deletes_;
   std::ostream* const preview_;  // gets the keys of a dry run; may be null
   std::vector<client::Operation> puts_;
   uint64_t bytes_ = 0;  // encoded size of puts_
@@ -197,7 +206,9 @@ class Import {
       : options_(options),
         io_(io),
         writer_(options, client, io),
-        rules_{options.force, options.list.keys_only} {}
+        rules_{.allow_partial = options.force,
+               .allow_keys_only = options.list.keys_only || options.deletes_keys,
+               .is_key_list = options.deletes_keys} {}
 
   int run() {
     if (options_.file == "-") return import_stream(io_.in);
@@ -251,6 +262,8 @@ class Import {
     });
     if (!error) error = check_count(reader.entries());
     const std::string name = options_.file == "-" ? "standard input" : options_.file;
+    if (error && !options_.deletes_keys && name.ends_with(".deleted"))
+      *error += "; to delete the keys that 'mirror rejoin' has listed, pass --delete";
     if (error) return name + ": " + *error + "; nothing was written";
     etcd_revision_ = reader.etcd_revision();
     std::ranges::sort(replaced_);
@@ -263,7 +276,7 @@ class Import {
     if (options_.revision != 0)
       return options_.revision == 1 ||
              writer_.raise_revision(options_.revision - 1, options_.revision);
-    return etcd_revision == 0 ||
+    return etcd_revision == 0 || options_.deletes_keys ||
            writer_.raise_revision(etcd_revision, etcd_revision + kEtcdRevisionGap, &replaced_);
   }
 
@@ -280,7 +293,7 @@ class Import {
           !raise_revision(std::max(etcd_revision_, reader.etcd_revision())))
         return false;
       if (entry.flags != 0) ++flagged_;
-      if (entry.lease == 0) return writer_.add(entry);
+      if (entry.lease == 0 || options_.deletes_keys) return writer_.add(entry);
       ++leased_;
       return true;
     });
@@ -311,16 +324,17 @@ class Import {
   }
 
   int report() {
+    const char* verb = options_.deletes_keys ? "deleted" : "written";
     if (options_.format == Format::kJson) {
-      Json document = {
-          {"written", writer_.written()}, {"kept", writer_.kept()}, {"leased", leased_}};
+      Json document = {{verb, writer_.written()}, {"kept", writer_.kept()}, {"leased", leased_}};
       if (options_.dry_run) document["dry_run"] = true;
       print_json(document, io_.out);
     } else {
       if (options_.dry_run) {
-        io_.out << "Dry run: " << count_text(writer_.written(), "key") << " would be written";
+        io_.out << "Dry run: " << count_text(writer_.written(), "key") << " would be " << verb;
       } else {
-        io_.out << "OK " << count_text(writer_.written(), "key", io_.out_is_terminal) << " written";
+        io_.out << "OK " << count_text(writer_.written(), "key", io_.out_is_terminal) << ' '
+                << verb;
       }
       if (options_.keep_existing) io_.out << ", " << writer_.kept() << " kept";
       io_.out << '\n';
@@ -370,6 +384,11 @@ void add_import_command(CLI::App& app, Options& options) {
              "First raise the cluster's revision to at least N, which discards the history; 1 "
              "leaves it unchanged (default: above the revision of an etcd dump, unless the "
              "store has other keys)");
+  command
+      .add_flag("--delete", options.deletes_keys,
+                "Delete the keys of a list without values, such as FILE.deleted of 'mirror rejoin'")
+      ->excludes("--keep-existing")
+      ->excludes("--revision");
   add_number(command, "--skip", options.skip,
              "Skip the first N entries, to resume an interrupted import")
       ->capture_default_str();

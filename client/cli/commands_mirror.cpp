@@ -22,6 +22,8 @@
 namespace kvstore::cli {
 namespace {
 
+constexpr size_t kTimelinesShown = 5;
+
 // The global options are the defaults of each side.
 client::Result<mirror::SideOptions> side_options(Options options, const MirrorSideOptions& side,
                                                  Io& io) {
@@ -43,12 +45,6 @@ client::Result<mirror::SideOptions> side_options(Options options, const MirrorSi
   options.read_from = client::ReadFrom::kAny;  // the nearest server may be the one that has stalled
   return mirror::SideOptions{options.client_options(), side.is_etcd,
                              std::make_shared<mirror::EtcdContext>()};
-}
-
-client::Result<mirror::Side> open_side(const Options& options, const MirrorSideOptions& side,
-                                       Io& io) {
-  client::Result<mirror::SideOptions> resolved = side_options(options, side, io);
-  return resolved ? mirror::Side::open(std::move(*resolved)) : resolved.error();
 }
 
 uint64_t lag_revisions(const kv::MirrorStatus& status) {
@@ -73,6 +69,14 @@ int print_outcome(const Options& options, const kv::MirrorStatus& status, const 
   return kExitDone;
 }
 
+std::string timeline_text(const kv::Timeline& timeline, const std::string& own_id) {
+  return fmt::format("{} to {} after revision {}{}",
+                     names_of(timeline.cause)[static_cast<size_t>(timeline.cause)],
+                     timeline.cluster_id == own_id ? "this cluster" : timeline.cluster_id,
+                     timeline.parent_revision,
+                     timeline.time_ms == 0 ? "" : ", " + backup::time_text(timeline.time_ms));
+}
+
 std::string status_text(const kv::MirrorStatus& status, bool colours) {
   // In the order of kv::MirrorRole.
   constexpr const char* kRoles[] = {"primary", "copying (waits for its first base)", "standby",
@@ -85,6 +89,12 @@ std::string status_text(const kv::MirrorStatus& status, bool colours) {
   add("Role:", kRoles[static_cast<size_t>(status.role)], Colour::kStrong);
   add("Cluster:", fmt::format("{}, epoch {}", status.cluster_id, status.epoch));
   add("Revision:", std::to_string(status.head.revision));
+  if (const kv::Lineage& all = status.lineage; all.size() > 1) {
+    const char* title = "Lineage:";
+    for (const kv::Timeline& one : std::span(all).last(std::min(all.size() - 1, kTimelinesShown)))
+      add(std::exchange(title, ""), timeline_text(one, status.cluster_id));
+  }
+  if (!status.put_error.empty()) add("No puts:", status.put_error, Colour::kBad);
   if (status.is_primary()) return out;
   add(status.follows() ? "Source:" : "Primary:",
       status.peer.address + ", cluster " + status.peer.id);
@@ -125,8 +135,10 @@ int run_mirror_run(const Options& options, client::Client&, Io& io) {
     const std::optional<siginfo_t> signal = signals.wait({});
     return signal && signal->si_signo != SIGCHLD;
   };
-  const mirror::Failure failed = mirror::run_mirror(
-      {*from, *to, given.prefixes, options.force, given.metrics_address}, log, must_stop);
+  const mirror::Failure failed =
+      mirror::run_mirror({*from, *to, given.prefixes, options.force, given.metrics_address,
+                          given.allows_open_raft_port},
+                         log, must_stop);
   return failed ? fail(options, io, *failed) : kExitDone;
 }
 
@@ -141,6 +153,7 @@ int run_mirror_verify(const Options& options, client::Client&, Io& io) {
   if (!sides) return fail(options, io, sides.error());
   auto& [from, to] = *sides;
   if (!to.has_peer(from) && !from.has_peer(to) &&
+      !kv::find_fork(from.status().lineage, to.status().lineage).is_known &&
       to.status().head.revision != from.status().head.revision)
     return fail(options, io, mirror::refusal("neither cluster is a copy of the other"));
   if (to.status().role == kv::MirrorRole::kCopying ||
@@ -171,6 +184,8 @@ int run_mirror_verify(const Options& options, client::Client&, Io& io) {
 }
 
 int print_new_primary(const Options& options, const mirror::Side& side, Io& io) {
+  if (!side.status().put_error.empty())
+    io.err << "Warning: it refuses puts, because " << escape(side.status().put_error) << ".\n";
   return print_outcome(options, side.status(),
                        fmt::format("{} is the primary, from revision {} on.\n",
                                    escape(side.address()), side.status().handover.revision),
@@ -198,7 +213,7 @@ bool confirm_promotion(const Options& options, const kv::MirrorStatus& status, I
   io.err << status_text(status, false) << '\n';
   if (options.mirror.detaches) {
     io.err << "This cluster will accept writes, and so will the other one.\n";
-  } else if (status.follows()) {
+  } else if (status.role == kv::MirrorRole::kStandby) {
     io.err << "Writes of the last " << seconds_text(status.report.lag_ms + status.report_age_ms)
            << " may be missing, and clients must read again.\n";
     if (!has_running_mirror(status) || !status.peer.prefixes.empty()) {
@@ -219,7 +234,7 @@ int run_mirror_promote(const Options& options, client::Client&, Io& io) {
   const kv::MirrorStatus& status = side->status();
   if (status.is_primary())
     return print_outcome(options, status, escape(side->address()) + " is already a primary.\n", io);
-  if (status.role == kv::MirrorRole::kCopying && !options.mirror.detaches) {
+  if (!status.can_take_over() && !options.mirror.detaches) {
     return fail_locally(
         options, io,
         "the first copy is not complete: --detach makes this cluster a primary with its old data");
@@ -294,6 +309,12 @@ void add_source_and_standby(CLI::App& command, MirrorOptions& given) {
 
 }  // namespace
 
+client::Result<mirror::Side> open_side(const Options& options, const MirrorSideOptions& side,
+                                       Io& io) {
+  client::Result<mirror::SideOptions> resolved = side_options(options, side, io);
+  return resolved ? mirror::Side::open(std::move(*resolved)) : resolved.error();
+}
+
 client::Result<MirrorSides> open_mirror_sides(const Options& options, Io& io) {
   client::Result<mirror::Side> from = open_side(options, options.mirror.from, io);
   if (!from) return from.error();
@@ -316,6 +337,8 @@ void add_mirror_commands(CLI::App& app, Options& options) {
       ->type_name("PREFIX");
   run.add_flag("--force", options.force,
                "Delete the target's data if it is not a copy of the source");
+  run.add_flag("--allow-open-raft-port", given.allows_open_raft_port,
+               "Turn auth on at the target even if its Raft port does not require TLS");
   run.add_option("--metrics", given.metrics_address, "Serve /metrics for Prometheus here")
       ->type_name("HOST:PORT");
   run.add_option("--keep-dir", options.output,
@@ -355,8 +378,16 @@ void add_mirror_commands(CLI::App& app, Options& options) {
   CLI::App& rejoin =
       add_mirror_command(group, options, "rejoin", run_mirror_rejoin,
                          "Save the lost writes of an old primary, and make it a standby");
-  add_side(rejoin, "--from", given.from, "Servers of the promoted cluster")->required();
-  add_side(rejoin, "--to", given.to, "Servers of the old primary")->required();
+  add_side(rejoin, "--from", given.from, "Servers of the cluster that stays the primary")
+      ->required();
+  add_side(rejoin, "--to", given.to, "Servers of the old primary, or of its standby")->required();
+  rejoin
+      .add_option("--also", given.more_targets,
+                  "Servers of a further cluster, with the access of --to; may be repeated")
+      ->allow_extra_args(false)
+      ->type_name("URL[,URL]");
+  rejoin.add_flag("--force", options.force,
+                  "Accept a cluster that was promoted in place of --from, or is unrelated to it");
   rejoin
       .add_option("--output", options.output,
                   "New file for the lost writes, in the format of import")

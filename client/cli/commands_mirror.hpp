@@ -10,6 +10,8 @@ struct MirrorSides {
   mirror::Side from, to;
 };
 
+client::Result<mirror::Side> open_side(const Options& options, const MirrorSideOptions& side,
+                                       Io& io);
 // Connects to --from and --to.
 client::Result<MirrorSides> open_mirror_sides(const Options& options, Io& io);
 

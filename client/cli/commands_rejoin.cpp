@@ -1,165 +1,202 @@
 // mirror rejoin.
-#include <filesystem>
-#include <set>
-#include <sstream>
+#include <algorithm>
+#include <vector>
+
+#include <kvstore/sdk/text/ascii.hpp>
+#include <kvstore/sdk/text/host_port.hpp>
 
 #include <fmt/format.h>
 
-#include "backup/change_file.hpp"
 #include "commands_mirror.hpp"
-#include "durable_output.hpp"
 #include "exit_code.hpp"
-#include "export_lines.hpp"
+#include "json_out.hpp"
+#include "lost_writes.hpp"
 
 namespace kvstore::cli {
 namespace {
 
-// The writes of an old primary after the last change that reached its standby.
-struct LostWrites {
-  uint64_t puts = 0;
-  std::set<std::string> deletions;  // bounded by the history of the cluster
-  bool knows_deletions = true;
-  bool has_rules = false;
-};
+using Objection = kv::Rejoin::Objection;
 
-mirror::Failure find_deletions(mirror::Side& old_primary, uint64_t revision, LostWrites* lost) {
-  const kv::FeedPosition& head = old_primary.status().head;
-  kv::FeedQuery query{{revision, head.events, head.requests}};
-  while (query.change != 0 || query.from.revision < head.revision) {
-    const client::Result<kv::FeedPage> page = old_primary.cluster().ask(query);
-    lost->knows_deletions = page.ok();
-    if (!page) return page.error().code == "compacted" ? mirror::Failure() : page.error();
-    const Result<std::vector<kv::FeedRecord>> records = kv::decode_feed(page->records);
-    if (!records) return mirror::refusal(records.status().message());
-    for (const kv::FeedRecord& record : *records) {
-      const auto* change = std::get_if<kv::KeyChange>(&record);
-      if (change == nullptr || change->key.starts_with(backup::kStatusPrefix)) continue;
-      lost->deletions.erase(std::string(change->key));
-      // The new primary ends its leases itself, and their holders may have renewed them there.
-      if (change->version == 0 && !change->origin.expired) lost->deletions.emplace(change->key);
+std::string objection_text(Objection objection, const kv::MirrorSide& primary,
+                           const kv::MirrorSide& former) {
+  if (objection == Objection::kDone)
+    return former.address + " is already a standby of that cluster";
+  if (objection == Objection::kPrefixes)
+    return former.address + " is a copy of prefixes: export its keys, and use 'mirror run --force'";
+  const std::string fact =
+      fmt::format("{} was not promoted in place of {}", primary.address, former.address);
+  if (objection == Objection::kNotPrimary) {
+    return fmt::format(
+        "{}, and is a standby of {}: pass the primary as --from, or promote it first", fact,
+        primary.peer.address);
+  }
+  if (objection == Objection::kSwapped) {
+    return fmt::format(
+        "{}, but the other way round: exchange --from and --to. To undo the promotion instead, "
+        "pass --force",
+        fact);
+  }
+  return fmt::format(
+      "{}, and they have no history in common: check the addresses. To save and replace all keys "
+      "of {}, pass --force",
+      fact, former.address);
+}
+
+class Rejoin {
+ public:
+  Rejoin(const Options& options, mirror::Side primary, Io& io)
+      : options_(options), io_(io), primary_(std::move(primary)), planned_(primary_.status()) {}
+
+  // Checks all clusters before it changes one, and stops all writers before it saves any keys.
+  mirror::Failure run() {
+    MirrorSideOptions side = options_.mirror.to;
+    if (mirror::Failure failed = add(side, options_.output)) return failed;
+    for (int number = 2; const std::string& servers : options_.mirror.more_targets) {
+      side.servers = sdk::split_addresses(servers);
+      if (side.servers.empty()) return mirror::refusal("--also is empty");
+      if (auto failed = add(side, fmt::format("{}.{}", options_.output, number++))) return failed;
     }
-    query = {page->next, page->next_change};
+    if (mirror::Failure failed = check_successor()) return failed;
+    for (Former& former : formers_) {
+      if (mirror::Failure failed = fence(former.side)) return failed;
+    }
+    for (Former& former : formers_) {
+      if (mirror::Failure failed = make_standby(former)) return failed;
+    }
+    return std::nullopt;
   }
-  return std::nullopt;
-}
 
-// Also returns true if that is unknown.
-bool has_changed_rules(mirror::Side& old_primary, const kv::FeedPosition& since) {
-  const auto page = old_primary.cluster().ask(kv::FeedQuery{.from = since, .only_rules = true});
-  if (!page) return true;
-  const Result<std::vector<kv::FeedRecord>> records = kv::decode_feed(page->records);
-  return !records ||
-         (!records->empty() && std::holds_alternative<kv::SystemEvent>(records->front()));
-}
+ private:
+  struct Former {
+    mirror::Side side;
+    std::string path;
+    bool own_rules;
+    bool knows_fork;  // the new roles may hide that one side ran from old disks
+  };
 
-mirror::Failure save_deletions(const std::set<std::string>& keys, const std::string& path) {
-  DurableOutput file(path, path + ".part");
-  std::optional<std::string> problem = file.open();
-  for (auto key = keys.begin(); key != keys.end() && !problem; ++key) {
-    Json line;
-    add_key(line, *key);
-    problem = file.write(line.dump() + '\n');
+  mirror::Failure add(const MirrorSideOptions& given, const std::string& path) {
+    client::Result<mirror::Side> side = open_side(options_, given, io_);
+    if (auto failed = side ? refresh_both(primary_, *side) : side.error()) return failed;
+    const kv::MirrorSide &its = side->status(), &primary = primary_.status();
+    for (const Former& other : formers_) {
+      if (other.side.status().cluster_id == its.cluster_id)
+        return mirror::refusal(its.address + " is the same cluster as " + other.side.address());
+    }
+    const Objection objection = kv::plan_rejoin(primary, its, options_.force).objection;
+    if (objection == Objection::kDone && !options_.mirror.more_targets.empty()) {
+      io_.err << escape(objection_text(objection, primary, its)) << ".\n";
+      return std::nullopt;
+    }
+    if (objection == Objection::kDone) return local_error(objection_text(objection, primary, its));
+    if (objection != Objection::kNone)
+      return mirror::refusal(objection_text(objection, primary, its));
+    const bool own_rules = primary.has_peer(its)
+                               ? primary.peer.own_rules
+                               : its.peer.own_rules || (its.auth_on && !primary.auth_on);
+    const bool knows_fork = kv::shared_revision(primary, its) != 0;
+    formers_.push_back({std::move(*side), path, own_rules, knows_fork});
+    return check_lost_writes_path(path);
   }
-  if (!problem) problem = file.commit(/*replace=*/false);
-  return problem ? mirror::refusal(*problem) : mirror::Failure();
-}
 
-// Reads the current keys, so it needs no history.
-mirror::Failure save_puts(client::Client& client, uint64_t revision, const std::string& path,
-                          LostWrites* lost) {
-  DurableOutput file(path, path + ".part");
-  std::optional<std::string> problem = file.open();
-  if (problem) return mirror::refusal(*problem);
-  std::ostringstream lines;
-  ExportWriter writer(lines);
-  client::ListOptions all;
-  all.limit = 0;
-  const auto listed = client.stream(all, [&](const client::Item& item) {
-    if (item.mod_revision <= revision || item.key.starts_with(backup::kStatusPrefix)) return true;
-    writer.add(item);
-    problem = file.write(lines.view());
-    lines.str({});
-    return !problem;
-  });
-  if (!listed) return problem ? mirror::refusal(*problem) : listed.error();
-  writer.finish(/*complete=*/true);
-  lost->puts = writer.keys();
-  problem = file.write(lines.view());
-  if (!problem) problem = file.commit(/*replace=*/false);
-  return problem ? mirror::refusal(*problem) : mirror::Failure();
-}
-
-mirror::Failure check_rejoin(const mirror::Side& primary, const mirror::Side& former,
-                             const std::string& path) {
-  if (!primary.has_left(former, kv::Promotion::kFailover) || former.status().follows() ||
-      primary.status().epoch <= former.status().epoch || !primary.status().peer.prefixes.empty()) {
+  // A former primary is promoted again, so its successor must step down.
+  mirror::Failure check_successor() const {
+    const kv::MirrorSide& primary = primary_.status();
+    const auto is_successor = [&](const Former& one) { return primary_.has_peer(one.side); };
+    if (primary.is_primary() || primary.follows() || std::ranges::any_of(formers_, is_successor))
+      return std::nullopt;
     return mirror::refusal(
-        fmt::format("{} was not promoted in place of {}: pass the new primary as --from, and the "
-                    "old one as --to",
-                    primary.address(), former.address()));
+        fmt::format("{0} has replaced {1}: pass it as --from or --also. If it is lost, promote {1}",
+                    primary.peer.address, primary.address));
   }
-  for (const std::string& name : {path, path + ".deleted"}) {
-    std::error_code ignored;
-    if (std::filesystem::exists(name, ignored))
-      return mirror::refusal(name + " already exists: choose another --output");
-  }
-  return std::nullopt;
-}
 
-client::Result<LostWrites> rejoin(const mirror::Side& primary, mirror::Side& former,
-                                  const std::string& path) {
-  const kv::MirrorStatus& its = primary.status();
-  mirror::Failure failed = check_rejoin(primary, former, path);
-  if (!failed && former.status().is_primary()) failed = demote(former, primary);
-  // A running mirror may have been first.
-  if (failed && failed->code == "mirror_changed") failed = former.refresh();
-  if (!failed && former.status().is_primary())
-    failed = mirror::refusal("the roles have changed meanwhile");
-  LostWrites lost;
-  if (!failed) failed = find_deletions(former, its.position.revision, &lost);
-  if (!failed) failed = save_puts(former.cluster().client(), its.position.revision, path, &lost);
-  if (!failed && !lost.deletions.empty())
-    failed = save_deletions(lost.deletions, path + ".deleted");
-  if (failed) return *failed;
-  lost.has_rules = !its.peer.own_rules && has_changed_rules(former, its.position);
-  failed = former.cluster().take(kv::FollowStep{former.status().version,
-                                                primary.as_peer({}, its.peer.own_rules), its.epoch,
-                                                its.head, /*force=*/true});
-  if (failed) return *failed;
-  return lost;
-}
+  // Running mirrors can change both roles meanwhile, and `former` takes writes until it is fenced.
+  mirror::Failure fence(mirror::Side& former) {
+    const kv::MirrorSide& primary = primary_.status();
+    for (;;) {
+      if (mirror::Failure failed = refresh_both(primary_, former)) return failed;
+      const kv::Rejoin plan = kv::plan_rejoin(primary, former.status(), /*force=*/true);
+      if (plan.objection != Objection::kNone && plan.objection != Objection::kDone)
+        return mirror::refusal(objection_text(plan.objection, primary, former.status()));
+      const std::optional<kv::DemoteStep> step = kv::fence_step(primary, former.status());
+      if (!plan.promotion && !step) return std::nullopt;
+      mirror::Failure failed =
+          plan.promotion ? promote(*plan.promotion, former) : former.take(*step);
+      if (failed && failed->code != "mirror_changed") return failed;
+    }
+  }
+
+  mirror::Failure promote(const kv::PromoteStep& step, const mirror::Side& former) {
+    if (const uint64_t level = primary_.status().feature_level; level < kv::kLineageLevel) {
+      return mirror::refusal(
+          fmt::format("{} has feature level {}, and needs {} to replace {}: finish its upgrade",
+                      primary_.address(), level, kv::kLineageLevel, former.address()));
+    }
+    if (mirror::Failure failed = primary_.take(step)) return failed;
+    io_.err << escape(fmt::format(
+                   "{} is the primary from revision {} on, above all revisions of {}. Its clients "
+                   "must read again.",
+                   primary_.address(), primary_.status().handover.revision, former.address()))
+            << '\n';
+    return std::nullopt;
+  }
+
+  mirror::Failure make_standby(Former& former) {
+    const kv::MirrorSide &primary = primary_.status(), &its = former.side.status();
+    const uint64_t shared = former.knows_fork ? kv::shared_revision(primary, its) : 0;
+    const client::Result<LostWrites> lost =
+        save_lost_writes(primary_, planned_, former.side, shared, former.path);
+    if (!lost) return lost.error();
+    kv::FollowStep step = kv::follow_step(primary, its, primary.as_peer({}, former.own_rules));
+    step.force = kv::plan_rejoin(primary, its, /*force=*/true).replaces || lost->puts != 0 ||
+                 lost->revision == 0;
+    if (mirror::Failure failed = former.side.cluster().take(step)) return failed;
+    print(former, *lost);
+    return std::nullopt;
+  }
+
+  void print(const Former& former, const LostWrites& lost) {
+    const std::string address = escape(former.side.address()), path = escape(former.path);
+    if (lost.revision == 0) {
+      io_.err << "Warning: it is unknown where the histories parted. The file has every key that "
+                 "differs, including outdated ones, and no deletions.\n";
+    }
+    if (lost.has_rules) {
+      io_.err << "Warning: users, roles or quotas may have changed on " << address
+              << ". Repeat such changes.\n";
+    }
+    if (options_.format == Format::kJson) {
+      return print_json({{"revision", lost.revision},
+                         {"puts", lost.puts},
+                         {"deletions", lost.deletions.size()},
+                         {"cluster_id", former.side.status().cluster_id}},
+                        io_.out);
+    }
+    io_.out << fmt::format("Written after revision {}: {}, saved in {}\n", lost.revision,
+                           count_text(lost.puts, "key"), path);
+    if (!lost.deletions.empty()) {
+      io_.out << fmt::format("Deleted: {}, listed in {}.deleted for 'import --delete'\n",
+                             count_text(lost.deletions.size(), "key"), path);
+    }
+    io_.out << fmt::format(
+        "{} is a standby now. A mirror between it and {} replaces its data: start one if none is "
+        "running.\n",
+        address, escape(primary_.address()));
+  }
+
+  const Options& options_;
+  Io& io_;
+  mirror::Side primary_;
+  const kv::MirrorSide planned_;  // the primary's status at the start
+  std::vector<Former> formers_;
+};
 
 }  // namespace
 
 int run_mirror_rejoin(const Options& options, client::Client&, Io& io) {
-  client::Result<MirrorSides> sides = open_mirror_sides(options, io);
-  if (!sides) return fail(options, io, sides.error());
-  auto& [primary, former] = *sides;
-  if (former.follows(primary))
-    return fail_locally(options, io, former.address() + " is already a standby of that cluster");
-  const client::Result<LostWrites> lost = rejoin(primary, former, options.output);
-  if (!lost) return fail(options, io, lost.error());
-  if (!lost->knows_deletions)
-    io.err << "Warning: the old primary has compacted its history, so its deletions are unknown.\n";
-  if (lost->has_rules)
-    io.err << "Warning: users, roles or quotas may have changed on the old primary. Repeat such "
-              "changes.\n";
-  const uint64_t revision = primary.status().position.revision;
-  if (options.format == Format::kJson) {
-    print_json(
-        {{"revision", revision}, {"puts", lost->puts}, {"deletions", lost->deletions.size()}},
-        io.out);
-    return kExitDone;
-  }
-  const std::string path = escape(options.output);
-  io.out << fmt::format("Written after revision {}: {}, saved in {}\n", revision,
-                        count_text(lost->puts, "key"), path);
-  if (!lost->deletions.empty())
-    io.out << fmt::format("Deleted: {}, listed in {}.deleted\n",
-                          count_text(lost->deletions.size(), "key"), path);
-  io.out << escape(former.address())
-         << " is a standby now. The mirror replaces its data: start it if it is not running.\n";
-  return kExitDone;
+  client::Result<mirror::Side> primary = open_side(options, options.mirror.from, io);
+  const mirror::Failure failed =
+      primary ? Rejoin(options, std::move(*primary), io).run() : primary.error();
+  return failed ? fail(options, io, *failed) : kExitDone;
 }
 
 }  // namespace kvstore::cli

@@ -206,8 +206,10 @@ class ImportReader::Parser final : public nlohmann::json_sax<Json> {
   bool end_entry() {
     in_entry_ = false;
     if (entry_.key.empty()) return fail("it has no key");
+    const bool is_key_list = reader_.rules_.is_key_list;
+    if (is_key_list && has_value_) return fail("it has a value, but --delete needs a list of keys");
     // etcd omits empty values.
-    if (!has_value_ && dialect_ != Dialect::kEtcd) return fail("it has no value");
+    if (!has_value_ && !is_key_list && dialect_ != Dialect::kEtcd) return fail("it has no value");
     // Only the order of the fields shows that the key of such an entry is base64.
     if (dialect_ != Dialect::kEtcd && fields_.size() >= 5 && fields_[1] == "create_revision" &&
         fields_[4] == "value" && sdk::base64_decode(entry_.key))

@@ -36,6 +36,7 @@ class ImportReader {
     bool allow_keys_only = false;  // accept an etcd dump in which no key has a value
     // Fits the largest value that a server can accept, in base64.
     uint64_t entry_bytes_max = uint64_t{3} << 29;
+    bool is_key_list = false;  // no entry may have a value
   };
 
   explicit ImportReader(std::istream& in) : in_(in) {}

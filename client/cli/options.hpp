@@ -101,6 +101,8 @@ struct MirrorOptions {
   std::string metrics_address;                               // empty: none
   std::chrono::milliseconds wait = std::chrono::minutes(1);  // switch
   bool detaches = false, is_confirmed = false;               // promote
+  bool allows_open_raft_port = false;                        // run
+  std::vector<std::string> more_targets;                     // rejoin: each is a list of servers
 };
 
 struct Options {
@@ -139,6 +141,7 @@ struct Options {
   std::vector<std::string> command_line;  // lock, elect, watch: the command and its arguments
   std::optional<std::chrono::milliseconds> wait;  // lock; unset: no limit
   bool keep_existing = false;                     // import: do not overwrite existing keys
+  bool deletes_keys = false;                      // import: the file lists keys to delete
   uint64_t skip = 0;                              // import: number of leading entries to skip
   std::string prefix;                             // delete: all keys with this prefix; namespace
   bool all = false;                               // list: as a stream; delete: every key

@@ -63,7 +63,7 @@ class PrefixFilter {
 
 }  // namespace
 
-Failure copy_base(Source& source, Side& standby, const std::function<void(uint64_t)>& on_progress) {
+Failure copy_base(Side& source, Side& standby, const std::function<void(uint64_t)>& on_progress) {
   Upload upload(&standby.cluster());
   Failure failed;
   std::string pair;
@@ -76,9 +76,14 @@ Failure copy_base(Source& source, Side& standby, const std::function<void(uint64
     return failed ? Status(Code::kCancelled) : Status();
   };
   const kv::Strings& prefixes = standby.status().peer.prefixes;
-  const Failure unread =
-      source.read_base(prefixes.empty() ? send : kv::PairSink(PrefixFilter(prefixes, send)));
+  const Failure unread = source.source().read_base(
+      prefixes.empty() ? send : kv::PairSink(PrefixFilter(prefixes, send)));
   if (!failed) failed = unread ? unread : upload.finish();
+  // Otherwise the base may belong to a timeline that the standby has not recorded.
+  const uint64_t version = source.status().version;
+  if (!failed) failed = source.refresh();
+  if (!failed && source.status().version != version)
+    failed = refusal("the role of the source has changed", "mirror_changed");
   if (!failed)
     failed = standby.cluster().take(
         kv::InstallStep{standby.status().version, upload.id(), upload.bytes()});

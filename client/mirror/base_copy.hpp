@@ -9,6 +9,6 @@
 namespace kvstore::mirror {
 
 // Uploads a base and installs it.  `on_progress` gets the bytes so far.
-Failure copy_base(Source& source, Side& standby, const std::function<void(uint64_t)>& on_progress);
+Failure copy_base(Side& source, Side& standby, const std::function<void(uint64_t)>& on_progress);
 
 }  // namespace kvstore::mirror

@@ -65,6 +65,7 @@ Failure copy_etcd_ttls(EtcdLeaseKeeper& keeper, Side& to, const LeaseTtls& expec
 }
 
 Failure complete_copy(Side& from, Side& to, const Log& log) {
+  if (Failure failed = check_can_write(from, to)) return failed;
   const client::Result<Comparison> equal = compare_sides(from, to);
   if (!equal) return equal.error();
   log(fmt::format("Both sides are equal at revision {}.", equal->revision));

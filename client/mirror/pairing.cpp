@@ -1,32 +1,16 @@
 #include "mirror/pairing.hpp"
 
-#include <algorithm>
-
 #include <fmt/format.h>
 
+#include "backup/agent/monitor.hpp"
 #include "kv/mirror/roles.hpp"
 
 namespace kvstore::mirror {
 namespace {
 
-using Action = Pairing::Action;
+using Action = kv::Pairing::Action;
 using kv::MirrorRole;
 using kv::Promotion;
-
-// Returns what to do with `former` if `primary` has taken its place.
-std::optional<Pairing> succession(Side& primary, Side& former) {
-  if (primary.status().epoch <= former.status().epoch || former.status().follows())
-    return std::nullopt;
-  const bool has_switched = primary.has_left(former, Promotion::kSwitch);
-  const bool has_failed_over = primary.has_left(former, Promotion::kFailover);
-  if (has_switched && former.status().role == MirrorRole::kDemoted && former.has_peer(primary))
-    return Pairing{Action::kReverse, primary, former};
-  // A copy of prefixes does not stand in for its whole source.
-  if ((has_switched || has_failed_over) &&
-      (former.options().is_etcd || primary.status().peer.prefixes.empty()))
-    return Pairing{Action::kFence, primary, former};
-  return std::nullopt;
-}
 
 // The server checks the leases and the rules.  A store of format 1 can have keys at revision 1.
 client::Result<bool> is_unused(Side& side) {
@@ -39,56 +23,82 @@ client::Result<bool> is_unused(Side& side) {
 
 // Explains why the target needs --force.
 std::string other_data(const Side& source, const Side& target) {
-  const kv::MirrorStatus& status = target.status();
+  const kv::MirrorSide& status = target.status();
   if (target.follows(source))
     return "the target is a copy of other prefixes than those of --prefix";
   if (status.is_primary())
     return fmt::format("the target {} is a primary with other data", target.address());
+  const kv::Fork fork = kv::find_fork(source.status().lineage, status.lineage);
+  if (fork.is_known && kv::distance_of(fork.first) != kv::Timeline::Cause::kRestore) {
+    return kv::shared_revision(source.status(), status) < status.head.revision
+               ? diverged(source, target).message
+               : fmt::format("the target already belongs to {}", status.peer.address);
+  }
   return fmt::format(
       "the target belongs to cluster {} at {}, but the source is cluster {}, so it "
       "is another one, or was restored or created again",
       status.peer.id, status.peer.address, source.status().cluster_id);
 }
 
+bool can_rejoin(const Side& primary, const Side& former) {
+  return !primary.options().is_etcd &&
+         kv::plan_rejoin(primary.status(), former.status(), /*force=*/false).objection ==
+             kv::Rejoin::Objection::kNone;
+}
+
+Error taken_over(const Side& from, const Side& to) {
+  return refusal(fmt::format(
+      "{} has taken over as the primary, so no mirror replaces its data: {}", to.address(),
+      !from.options().is_etcd && can_rejoin(to, from)
+          ? "the histories of both clusters differ, so choose one, and pass it to 'mirror rejoin' "
+            "as --from"
+          : "pass it as --from, and a new cluster as --to"));
+}
+
+// 'auth on' refuses an open Raft port too.  If the source has one, that risk was accepted.
+Failure check_turning_auth_on(const kv::MirrorSide& source, const kv::MirrorSide& target,
+                              const RunOptions& options) {
+  const client::ClientOptions& given = options.to.client;
+  if (given.user.empty() && given.token.empty() && given.tls.cert_file.empty()) {
+    return refusal(
+        "the source has auth on, and so will the standby: pass --to-user root and "
+        "--to-password-file with the source's password");
+  }
+  if (target.auth_on || !target.has_open_raft_port || target.allows_plaintext ||
+      source.has_open_raft_port || options.allows_open_raft_port)
+    return std::nullopt;
+  return refusal(fmt::format(
+      "the source has auth on, but anyone who can reach the Raft port of {} could bypass it: set "
+      "tls.peers to 'required' there. To accept the risk, pass --allow-open-raft-port",
+      target.address));
+}
+
 }  // namespace
 
 client::Result<Pairing> pair_sides(Side& from, Side& to, const RunOptions& options) {
-  if (const auto pairing = succession(to, from)) return *pairing;
-  if (const auto pairing = succession(from, to)) return *pairing;
-  if (from.follows(to) && to.has_peer(from) && !to.status().follows() && to.status().epoch != 0)
-    return Pairing{Action::kContinue, to, from};
-  if (std::ranges::count(from.as_peer({}, false).upstream, to.status().cluster_id) != 0)
+  const auto [action, is_reversed] =
+      kv::pair_sides(from.status(), to.status(), options.prefixes, options.force);
+  if (action == Action::kCircle)
     return refusal("the source is itself a copy of the target, so the mirror would form a circle");
-  if (to.follows(from) && to.status().peer.prefixes == options.prefixes)
-    return Pairing{Action::kContinue, from, to};
-  const kv::MirrorStatus& target = to.status();
-  if ((target.promotion == Promotion::kSwitch || target.promotion == Promotion::kFailover) &&
-      target.peer.prefixes.empty()) {
-    return refusal(
-        fmt::format("{} has taken over as the primary, so no mirror replaces its data: pass it as "
-                    "--from, and a new cluster as --to",
-                    to.address()));
-  }
-  if (!options.force) {
+  if (action == Action::kTakenOver) return taken_over(from, to);
+  if (action == Action::kStart && !options.force) {
     const client::Result<bool> is_free =
         to.has_left(from, Promotion::kDetach) ? false : is_unused(to);
     if (!is_free) return is_free.error();
     if (!*is_free) return refusal(other_data(from, to), "mirror_diverged");
   }
-  return Pairing{Action::kStart, from, to};
+  return is_reversed ? Pairing{action, to, from} : Pairing{action, from, to};
 }
 
-client::Result<kv::FollowStep> first_step(const Side& source, const Side& target,
-                                          const RunOptions& options) {
-  const kv::MirrorStatus& its = source.status();
+client::Result<kv::FollowStep> first_step(const Pairing& pairing, const RunOptions& options) {
+  const auto& [action, source, target] = pairing;
+  const kv::MirrorSide& its = source.status();
+  const bool moves = action == Action::kMove;
   // The rules of a source without auth would leave a secured target without its users.
-  const bool own_rules = !options.prefixes.empty() || (target.status().auth_on && !its.auth_on);
-  const client::ClientOptions& given = options.to.client;
-  if (its.auth_on && !own_rules && given.user.empty() && given.token.empty() &&
-      given.tls.cert_file.empty()) {
-    return refusal(
-        "the source has auth on, and so will the standby: pass --to-user root and "
-        "--to-password-file with the source's password");
+  const bool own_rules = !options.prefixes.empty() || (target.status().auth_on && !its.auth_on) ||
+                         (moves && target.status().peer.own_rules);
+  if (its.auth_on && !own_rules) {
+    if (Failure failed = check_turning_auth_on(its, target.status(), options)) return *failed;
   }
   if (its.feature_level > target.status().feature_level) {
     return refusal(
@@ -96,18 +106,35 @@ client::Result<kv::FollowStep> first_step(const Side& source, const Side& target
                     "the target first",
                     its.feature_level, target.status().feature_level));
   }
-  return kv::FollowStep{target.status().version, source.as_peer(options.prefixes, own_rules),
-                        its.epoch, its.head,
-                        options.force || target.status().role == MirrorRole::kCopying};
+  kv::FollowStep step =
+      kv::follow_step(its, target.status(), its.as_peer(options.prefixes, own_rules));
+  step.force = !moves && (options.force || target.status().role == MirrorRole::kCopying);
+  // An etcd that was created again has the same id, so two copies need not have the same history.
+  if (its.is_etcd && !step.lineage.empty()) step.lineage.back().time_ms = backup::unix_time_ms();
+  return step;
+}
+
+Error diverged(const Side& source, const Side& standby) {
+  const uint64_t shared = kv::shared_revision(source.status(), standby.status());
+  return refusal(
+      fmt::format("{} has writes{} that {} lacks", standby.address(),
+                  shared == 0 ? "" : fmt::format(" after revision {}", shared), source.address()),
+      "mirror_diverged");
 }
 
 std::string ways_out(const Side& source, const Side& target) {
   const uint64_t its = source.status().head.revision, own = target.status().head.revision;
-  const char* keep = target.status().role == MirrorRole::kStandby
+  std::string keep = target.status().role == MirrorRole::kStandby
                          ? "To keep the standby's data, run 'mirror promote'"
                          : "Check that --from and --to are not swapped";
+  const bool rejoins = can_rejoin(source, target);
+  if (rejoins) {
+    keep += fmt::format(". To save the writes of {} and let it follow {}, run 'mirror rejoin'",
+                        target.address(), source.address());
+  }
   if (kv::check_replaceable(own, its).ok())
     return fmt::format("{}. To delete all data of {}, pass --force", keep, target.address());
+  if (rejoins) return keep;
   return fmt::format(
       "{}. The source is only at revision {}, and the target at {}, so a copy needs a new cluster "
       "or keyspace",

@@ -84,7 +84,8 @@ class Runner {
     stopped_.notify_all();
   }
 
-  // Also ends the attempt if the standby has another role or mirror, which an idle one cannot see.
+  // Also ends the attempt if the standby has another role or mirror, or needs a login, which an
+  // idle one cannot see.
   void report(bool stops) {
     std::unique_lock lock(mutex_);
     const std::shared_ptr<Claim> claim = claim_;
@@ -93,7 +94,9 @@ class Runner {
     const Failure failed =
         claim->standby.take(kv::ReportStep{claim->version, monitor_.report(), stops});
     lock.lock();
-    if (!failed || !failed->code.starts_with("mirror_") || claim != claim_) return;
+    if (!failed || claim != claim_) return;
+    if (!failed->code.starts_with("mirror_") && failed->kind != client::ErrorKind::kUnauthenticated)
+      return;
     claim_.reset();
     is_interrupted_ = true;
     cancel_.cancel();
@@ -137,39 +140,38 @@ class Runner {
   }
 
   Error act(const Pairing& pairing) {
-    using enum Pairing::Action;
+    using enum kv::Pairing::Action;
     const auto& [action, source, target] = pairing;
     if (action == kFence) return fence(target, source);
-    if (action == kReverse) return follow_successor(target, source).value_or(look_again());
+    if (action == kReverse)
+      return target.take(kv::reverse_step(source.status(), target.status())).value_or(look_again());
     if (source.status().role == kv::MirrorRole::kCopying)
       return waiting("the source is still waiting for its own first copy");
-    if (action == kStart) return start(source, target);
+    if (action == kStart || action == kMove) return start(pairing);
     if (Failure failed = claim(target)) return *failed;
-    const kv::MirrorStatus& status = target.status();
-    if (options_.force && status.role == kv::MirrorRole::kStandby) {
+    if (action == kDiverged) return options_.force ? start(pairing) : diverged(source, target);
+    if (const auto step = kv::update_step(source.status(), target.status()))
+      return target.cluster().take(*step).value_or(look_again());
+    if (options_.force && target.status().role == kv::MirrorRole::kStandby) {
       // The feed does not detect every difference.
       Failure failed = monitor_.has_diverged ? recheck_divergence(source, target)
                                              : failure_of(compare_sides(source, target));
       if (!failed || needs_base(*failed)) failed = catch_up(source.source(), target);
       if (failed && needs_base(*failed)) failed = source.source().check_base(target.cluster());
-      if (failed && failed->code == "not_kept") return start(source, target);
+      if (failed && failed->code == "not_kept") return start(pairing);
       if (failed && (failed->code == "mirror_diverged" || failed->code == "differs")) {
         monitor_.has_diverged = true;
-        return start(source, target);
+        return start(pairing);
       }
       if (failed && !needs_base(*failed)) return *failed;
     }
     if (std::exchange(options_.force, false)) return look_again();
-    const kv::MirrorPeer peer = source.as_peer(status.peer.prefixes, status.peer.own_rules);
-    if (peer != status.peer || source.status().epoch != status.epoch)
-      return target.cluster()
-          .take(kv::FollowStep{status.version, peer, source.status().epoch})
-          .value_or(look_again());
     return copy(source, target);
   }
 
-  Error start(Side& source, Side& target) {
-    const client::Result<kv::FollowStep> step = first_step(source, target, options_);
+  Error start(const Pairing& pairing) {
+    const auto& [action, source, target] = pairing;
+    const client::Result<kv::FollowStep> step = first_step(pairing, options_);
     if (!step) return step.error();
     Failure failed = target.status().report.mirror.empty() ? Failure() : claim(target);
     if (!failed) failed = source.source().prepare_base();
@@ -187,6 +189,9 @@ class Runner {
     const kv::MirrorStatus& status = standby.status();
     if (status.role == kv::MirrorRole::kStandby && !std::exchange(needs_base_, false)) {
       if (Failure failed = recheck_divergence(source, standby)) return *failed;
+      if (const std::string risk = warning_of_raft_port(standby);
+          !risk.empty() && !std::exchange(options_.allows_open_raft_port, true))
+        monitor_.set_activity("warning: " + risk);
       monitor_.set_activity("copying changes " + route);
       Error error = pump(source, standby, cancel_, &monitor_);
       // A later compaction of the source must not hide this.
@@ -206,7 +211,7 @@ class Runner {
                      source.status().head);
     ++monitor_.bases;
     Clock::time_point next_line = Clock::now() + 5s;
-    const Failure failed = copy_base(source.source(), standby, [&](uint64_t bytes) {
+    const Failure failed = copy_base(source, standby, [&](uint64_t bytes) {
       if (monitor_.copied_bytes.exchange(bytes) >> 20 == bytes >> 20 || Clock::now() < next_line)
         return;
       monitor_.set_activity(fmt::format("copied {} MiB", bytes >> 20));
@@ -240,16 +245,24 @@ class Runner {
                       "at {}: a client still writes to it, or its leases have expired",
                       left_at, former.status().head.revision));
     }
-    Failure failed = former.status().is_primary() ? demote(former, primary) : Failure();
-    if (failed || (failed = claim(former))) return *failed;
+    const kv::MirrorSide& status = former.status();
+    const auto step = kv::fence_step(primary.status(), status);
+    Failure failed = step ? former.take(*step) : Failure();
+    // Other mirrors may be connected to it too.
+    if (!failed && status.has_peer(primary.status()) && primary.has_peer(former) &&
+        status.wrote_last_timeline())
+      failed = claim(former);
+    if (failed) return *failed;
     if (primary.has_left(former, kv::Promotion::kSwitch)) {
       return waiting(former.address() +
-                     " runs from disks that are older than the switch, so it refuses writes: save "
-                     "its keys, and create it again");
+                     " runs from disks that are older than the switch, so it refuses writes: run "
+                     "'mirror rejoin' to save its keys and make it a standby");
     }
+    const bool is_fenced = status.role == kv::MirrorRole::kFenced;
     return waiting(fmt::format(
-        "{} was promoted, so {} refuses writes: run 'mirror rejoin' to make it a standby",
-        primary.address(), former.address()));
+        "{}{} was promoted, so {} refuses writes: run 'mirror rejoin' to make it a standby",
+        is_fenced && !status.peer.upstream.empty() ? "a cluster upstream of " : "",
+        is_fenced ? status.peer.address : primary.address(), former.address()));
   }
 
   // Makes this the mirror of the standby.  Another one is running if it reports while this waits.

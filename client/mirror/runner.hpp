@@ -12,8 +12,9 @@ namespace kvstore::mirror {
 struct RunOptions {
   SideOptions from, to;  // after a switch or a rejoin, the mirror runs in the other direction
   kv::Strings prefixes;
-  bool force = false;           // the first attempt may replace other data on `to`
-  std::string metrics_address;  // empty: none
+  bool force = false;                  // the first attempt may replace other data on `to`
+  std::string metrics_address;         // empty: none
+  bool allows_open_raft_port = false;  // a new copy may turn auth on despite it
 };
 
 // Runs until `must_stop` returns true, or until an error that repeating cannot fix.

@@ -56,7 +56,8 @@ Failure Side::connect(const client::CancelToken& cancel) {
 Failure Side::refresh() {
   client::Result<kv::MirrorStatus> status = source_->status();
   if (status) {
-    status_ = std::move(*status);
+    status_ = {std::move(*status), address(), options_.is_etcd};
+    status_.complete_lineages(status_.cluster_id);  // etcd and older versions send none
     return std::nullopt;
   }
   Error error = status.error();
@@ -78,15 +79,6 @@ Failure Side::refresh() {
   return error;
 }
 
-kv::MirrorPeer Side::as_peer(kv::Strings prefixes, bool own_rules) const {
-  kv::MirrorPeer peer{status_.cluster_id, address(), {}, std::move(prefixes), own_rules};
-  if (status_.follows()) {
-    peer.upstream = status_.peer.upstream;
-    peer.upstream.insert(peer.upstream.begin(), status_.peer.id);
-  }
-  return peer;
-}
-
 Failure refresh_both(Side& first, Side& second) {
   if (first.status().cluster_id == second.status().cluster_id)
     return refusal("the source and the target are the same cluster, " + first.status().cluster_id);
@@ -98,36 +90,41 @@ Failure refresh_both(Side& first, Side& second) {
 }
 
 Failure check_no_failover(const Side& first, const Side& second) {
-  const bool is_first = first.status().epoch > second.status().epoch;
-  const Side& primary = is_first ? first : second;
+  if (first.follows(second) || second.follows(first)) return std::nullopt;
+  const kv::Fork fork = kv::find_fork(first.status().lineage, second.status().lineage);
+  const auto has_failed_over = [](const Side& side, const Side& other, kv::Branch branch) {
+    return kv::distance_of(branch) == kv::Timeline::Cause::kFailover ||
+           (side.has_left(other, kv::Promotion::kFailover) && !other.status().follows());
+  };
+  const bool is_first = has_failed_over(first, second, fork.first);
+  if (!is_first && !has_failed_over(second, first, fork.second)) return std::nullopt;
   const Side& former = is_first ? second : first;
-  if (!primary.has_left(former, kv::Promotion::kFailover) || former.status().follows())
-    return std::nullopt;
   return refusal(fmt::format("{} was promoted in place of {}, so their histories differ{}",
-                             primary.address(), former.address(),
+                             (is_first ? first : second).address(), former.address(),
                              former.options().is_etcd ? "" : ": see 'mirror rejoin'"));
 }
 
+Failure check_can_write(const Side& source, Side& standby) {
+  // The leader refuses this while a disk is nearly full.  No store has the version.
+  Failure failed = standby.cluster().take(kv::ApplyStep{UINT64_MAX});
+  if (failed && failed->code != "mirror_changed") return failed;
+  const client::Result<kv::MirrorStatus> status = standby.cluster().status();
+  if (!status) return status.error();
+  if (status->put_error.empty() || !source.status().put_error.empty()) return std::nullopt;
+  return refusal(status->put_error, "no_space");
+}
+
 Failure promote_at(Side& standby, const kv::FeedPosition& position) {
-  const Failure failed = standby.cluster().take(
-      kv::PromoteStep{standby.status().version, kv::Promotion::kSwitch, position});
-  return failed ? failed : standby.refresh();
+  return standby.take(kv::PromoteStep{standby.status().version, kv::Promotion::kSwitch, position});
 }
 
-Failure demote(Side& old_primary, const Side& successor) {
-  const kv::MirrorStatus& its = successor.status();
-  const kv::MirrorPeer peer{its.cluster_id, successor.address(), {}, {}, its.peer.own_rules};
-  const Failure failed =
-      old_primary.cluster().take(kv::DemoteStep{old_primary.status().version, peer, its.epoch});
-  return failed ? failed : old_primary.refresh();
-}
-
-Failure follow_successor(Side& demoted, const Side& successor) {
-  const kv::MirrorStatus& its = successor.status();
-  const Failure failed = demoted.cluster().take(
-      kv::FollowStep{demoted.status().version, successor.as_peer({}, its.peer.own_rules), its.epoch,
-                     its.handover});
-  return failed ? failed : demoted.refresh();
+std::string warning_of_raft_port(const Side& standby) {
+  const kv::MirrorSide& its = standby.status();
+  if (!its.auth_on || its.peer.own_rules || !its.has_open_raft_port || its.allows_plaintext)
+    return "";
+  return fmt::format(
+      "anyone who can reach the Raft port of {} can bypass auth: set tls.peers to 'required'",
+      its.address);
 }
 
 }  // namespace kvstore::mirror

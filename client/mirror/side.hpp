@@ -4,6 +4,7 @@
 #include <memory>
 #include <string>
 
+#include "kv/mirror/pairing.hpp"
 #include "mirror/source.hpp"
 
 namespace kvstore::mirror {
@@ -26,21 +27,25 @@ class Side {
 
   const SideOptions& options() const { return options_; }
   std::string address() const { return options_.address(); }
-  const kv::MirrorStatus& status() const { return status_; }
+  const kv::MirrorSide& status() const { return status_; }
   Source& source() { return *source_; }
   // Not for etcd.
   Cluster& cluster() { return *cluster_; }
   // Only for etcd.
   etcd::Client& etcd_client() { return *etcd_; }
 
-  bool has_peer(const Side& other) const { return status_.peer.id == other.status_.cluster_id; }
-  bool follows(const Side& other) const { return status_.follows() && has_peer(other); }
+  bool has_peer(const Side& other) const { return status_.has_peer(other.status_); }
+  bool follows(const Side& other) const { return status_.is_standby_of(other.status_); }
   // Returns true if this is a primary because of this promotion from a standby of `other`.
   bool has_left(const Side& other, kv::Promotion promotion) const {
     return status_.promotion == promotion && has_peer(other);
   }
-  // Returns how another cluster records this one as its source.
-  kv::MirrorPeer as_peer(kv::Strings prefixes, bool own_rules) const;
+  // Sends a step, and reads the status again.
+  template <typename Step>
+  Failure take(const Step& step) {
+    const Failure failed = cluster_->take(step);
+    return failed ? failed : refresh();
+  }
 
  private:
   explicit Side(SideOptions options) : options_(std::move(options)) {}
@@ -50,20 +55,22 @@ class Side {
   std::unique_ptr<Cluster> cluster_;
   std::unique_ptr<etcd::Client> etcd_;
   std::unique_ptr<Source> source_;
-  kv::MirrorStatus status_;
+  kv::MirrorSide status_;
 };
 
-// Reads both statuses until they show the roles of one moment.  Refuses one cluster on both sides.
+// Reads both statuses until they show the roles of one moment, `first` last.  Refuses one cluster
+// on both sides.
 Failure refresh_both(Side& first, Side& second);
 
 // Fails if one side was promoted in place of the other, which has not rejoined.
 Failure check_no_failover(const Side& first, const Side& second);
 
+// Fails with "no_space" if the standby would refuse puts that its source accepts.
+Failure check_can_write(const Side& source, Side& standby);
 // Makes `standby` the primary if it has reached `position`.
 Failure promote_at(Side& standby, const kv::FeedPosition& position);
-// Makes `old_primary` refuse writes, and name `successor`.
-Failure demote(Side& old_primary, const Side& successor);
-// Makes a demoted cluster the standby of its successor, without a base.
-Failure follow_successor(Side& demoted, const Side& successor);
+
+// Returns a warning if the copied users protect a standby only from its clients, or "".
+std::string warning_of_raft_port(const Side& standby);
 
 }  // namespace kvstore::mirror

@@ -19,7 +19,7 @@ Failure check_switch(const Side& from, const Side& to) {
                                from.follows(to) ? "it is its source, so exchange --from and --to"
                                                 : "see 'mirror status'"));
   }
-  if (to.status().report.has_diverged)
+  if (to.status().report.has_diverged || !kv::can_continue(from.status(), to.status()))
     return refusal("the source has lost changes that the standby has: see 'mirror status'");
   if (to.status().role == kv::MirrorRole::kCopying)
     return refusal("the first copy is not complete: let 'mirror run' finish it");
@@ -42,14 +42,12 @@ Failure check_permission(Side& side) {
 Failure switch_kvstore(Side& from, Side& to, const Log& log) {
   if (from.status().is_primary()) {
     Failure failed = check_permission(to);
-    if (!failed && to.status().epoch != from.status().epoch) {
-      failed = to.cluster().take(
-          kv::FollowStep{to.status().version, to.status().peer, from.status().epoch});
-      if (!failed) failed = to.refresh();
-    }
+    if (const auto step = kv::update_step(from.status(), to.status()); step && !failed)
+      failed = to.take(*step);
     for (int round = 0; round < kCatchUpRounds && !failed; round++)
       failed = catch_up(from.source(), to);
-    if (failed || (failed = demote(from, to))) return failed;
+    if (!failed) failed = check_can_write(from, to);
+    if (failed || (failed = from.take(kv::demote_step(to.status(), from.status())))) return failed;
     // The status is newer than the step, and its handover must be that of this switch.
     if (from.status().role != kv::MirrorRole::kDemoted || !from.has_peer(to))
       return refusal("the role of the source has changed", "mirror_changed");
@@ -69,6 +67,8 @@ void warn_of_rules(const Side& from, const Side& to, const Log& log) {
   }
   if (to.status().peer.own_rules)
     log("Warning: users, roles and namespaces are not copied between these clusters.");
+  if (const std::string risk = warning_of_raft_port(to); !risk.empty())
+    log("Warning: " + risk + ".");
 }
 
 Failure try_switch(Side& from, Side& to, std::chrono::milliseconds patience, const Log& log) {
@@ -89,7 +89,7 @@ Failure try_switch(Side& from, Side& to, std::chrono::milliseconds patience, con
     return refusal(from.address() + " was promoted again meanwhile: see 'mirror status'");
   const bool must_follow =
       from.status().role == kv::MirrorRole::kDemoted && to.has_left(from, kv::Promotion::kSwitch);
-  return must_follow ? follow_successor(from, to) : Failure();
+  return must_follow ? from.take(kv::reverse_step(to.status(), from.status())) : Failure();
 }
 
 }  // namespace
@@ -107,7 +107,9 @@ Failure switch_over(Side& from, Side& to, std::chrono::milliseconds patience, co
   if (failed && needs_base(*failed))
     failed->message = "the standby is too far behind, so let 'mirror run' copy a new base first: " +
                       failed->message;
-  if (failed && failed->kind != client::ErrorKind::kRefused &&
+  if (failed && failed->code == "no_space")
+    failed->message = to.address() + " cannot take over: " + failed->message;
+  if (failed && (failed->kind != client::ErrorKind::kRefused || failed->code == "no_space") &&
       from.status().role == kv::MirrorRole::kDemoted)
     failed->message += "; the old primary already refuses writes, so run this command again";
   return failed;

@@ -293,6 +293,11 @@ void seed_mirror(Seeds* out) {
            kv::ReportStep{1, {"mirror", 9, 5, 0, "error"}}, kv::DemoteStep{1, peer, 2},
            kv::PromoteStep{1, kv::Promotion::kFailover}})
     out->push_back('\0' + kv::encode_mirror_step(step));
+  const kv::Lineage lineage{{"peer"}, {"other", 1, 5, kv::Timeline::Cause::kFailover, 1, 9}};
+  for (const kv::MirrorStep& step : std::vector<kv::MirrorStep>{
+           kv::FollowStep{1, peer, 1, {9}, true, lineage}, kv::DemoteStep{1, peer, 2, lineage},
+           kv::PromoteStep{1, kv::Promotion::kFailover, {}, 9}})
+    out->push_back('\0' + kv::encode_mirror_step(step, {"self", 7}));
   for (const bool has_parts : {false, true}) {
     MirrorSite source;
     source.run(test::sample_rules(kv::auth::Mode::kOff));

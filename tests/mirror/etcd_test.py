@@ -118,7 +118,8 @@ def test_tls_and_users():
                f"--from-key={etcd.tls}/client.key"]
         mirror("run", etcd, target, *tls, *as_root(target, "from", "wrong"), code=6)
         flags = [*tls, *as_root(target, "from", "secret"), *as_root(target, "to", "secret")]
-        with Mirror(etcd, target, *flags) as running:
+        assert "Raft port" in mirror("run", etcd, target, *flags, code=5)
+        with Mirror(etcd, target, "--allow-open-raft-port", *flags) as running:
             running.await_log("copying changes")
             for words in ["user delete gone", "user add new:new", "user grant-role new app", "put app/k v"]:
                 etcd.etcdctl(*words.split())

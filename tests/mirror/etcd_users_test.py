@@ -44,7 +44,7 @@ def test_revocations_arrive():
     names = ["deleted", "demoted", "limited", "changed", "again", "offline", "kept"]
     with Etcd("--bcrypt-cost=4") as etcd, Cluster() as target:
         flags = secure(etcd, target, *names)
-        with Mirror(etcd, target, *flags) as running:
+        with Mirror(etcd, target, "--allow-open-raft-port", *flags) as running:
             running.await_log("copying changes")
             users = {name: session(target, name) for name in names}
             run(etcd, "user delete deleted", "user revoke-role demoted demoted", "role revoke-permission limited k")
@@ -95,7 +95,7 @@ def test_the_last_user_and_a_mirror_without_a_login():
 def test_a_user_that_cannot_be_converted():
     with Etcd("--bcrypt-cost=4") as etcd, Cluster() as target:
         flags = secure(etcd, target, "deleted")
-        with Mirror(etcd, target, *flags) as running:
+        with Mirror(etcd, target, "--allow-open-raft-port", *flags) as running:
             running.await_log("copying changes")
             user = session(target, "deleted")
             run(etcd, f"user add {'a' * 129}:x", "user delete deleted")
@@ -107,7 +107,7 @@ def test_a_user_that_cannot_be_converted():
 def test_unchanged_users_need_no_snapshot():
     with Etcd("--bcrypt-cost=4") as etcd, Cluster() as target:
         flags = secure(etcd, target)
-        with Mirror(etcd, target, *flags) as running:
+        with Mirror(etcd, target, "--allow-open-raft-port", *flags) as running:
             running.await_log("copying changes")
             root = session(target, "root", "secret")
             for number in range(10):

@@ -92,6 +92,8 @@ constexpr std::array<const char*, kFaultCount> kNames = {
     "crash around a base",
     "planned switch",
     "failover",
+    "site restored",
+    "rejoin",
 };
 
 }  // namespace

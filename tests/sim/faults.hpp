@@ -103,6 +103,8 @@ enum class Fault : uint8_t {
   kCrashAtBase,
   kSwitch,
   kFailover,
+  kSiteRestored,
+  kRejoin,
   kCount,
 };
 inline constexpr size_t kFaultCount = static_cast<size_t>(Fault::kCount);

@@ -3,11 +3,12 @@
 // always run first, followed by the requested number.
 //
 //   sim_test [--seeds N] [--first SEED] [--seed SEED] [--trace]
-//            [--formation | --revocation | --keyspaces | --mirror]
+//            [--formation | --revocation | --keyspaces | --mirror | --lineage]
 //
 // KVS_SIM_SEEDS sets the number of seeds, KVS_SIM_FIRST where they begin.  --seed runs one alone.
 // --formation: only cluster formation.  --revocation: changes of the access rules under load.
 // --keyspaces: several groups on the same nodes.  --mirror: a primary and its standby.
+// --lineage: switches, promotions and restores among up to four sites.
 #include <chrono>
 #include <csignal>
 #include <cstdio>
@@ -65,7 +66,7 @@ struct Arguments {
       if (name == "--trace") {
         trace = true;
       } else if (name == "--formation" || name == "--revocation" || name == "--keyspaces" ||
-                 name == "--mirror") {
+                 name == "--mirror" || name == "--lineage") {
         scenario = name;
       } else if (i + 1 < argc && name == "--seeds") {
         seeds = std::strtoull(argv[++i], nullptr, 10);
@@ -115,6 +116,7 @@ void run_seed(uint64_t seed, const Arguments& arguments, Totals* totals) {
                            : arguments.scenario == "--formation" ? run_formation(options)
                            : arguments.scenario == "--keyspaces" ? run_keyspaces(options)
                            : arguments.scenario == "--mirror"    ? run_mirror(options)
+                           : arguments.scenario == "--lineage"   ? run_lineage(options)
                                                                  : run_revocation(options);
   ++totals->runs;
   totals->coverage.add(result.coverage);
@@ -169,7 +171,7 @@ int main(int argc, char** argv) {
   if (!arguments.good) {
     std::fprintf(stderr,
                  "usage: %s [--seeds N] [--first SEED] [--seed SEED] [--trace] [--formation | "
-                 "--revocation | --keyspaces | --mirror]\n",
+                 "--revocation | --keyspaces | --mirror | --lineage]\n",
                  argv[0]);
     return 2;
   }

@@ -40,5 +40,7 @@ RunResult run_revocation(const RunOptions& options);
 RunResult run_keyspaces(const RunOptions& options);
 // Simulates a primary and its standby, and changes of their roles (mirror/README.md).
 RunResult run_mirror(const RunOptions& options);
+// Simulates switches, promotions and restores among up to four sites (mirror/README.md).
+RunResult run_lineage(const RunOptions& options);
 
 }  // namespace kvstore::sim

@@ -7,6 +7,7 @@
 
 #include "kv/apply/requests.hpp"
 #include "kv/commands/txn_tree.hpp"
+#include "kv/mirror/steps.hpp"
 
 namespace kvstore::kv {
 namespace {
@@ -161,7 +162,8 @@ uint32_t required_level(const Command& command) {
   // is valid only when it changes nothing.
   if (const auto* raise = std::get_if<RaiseLevel>(&command)) return raise->level;
   if (std::holds_alternative<BumpRevision>(command)) return kBumpRevisionLevel;
-  if (std::holds_alternative<MirrorCommand>(command)) return kMirrorLevel;
+  if (const auto* mirror = std::get_if<MirrorCommand>(&command))
+    return level_of_mirror_step(mirror->step);
   if (std::holds_alternative<CatalogChange>(command)) return kKeyspacesLevel;
   if (std::holds_alternative<StoreQuota>(command)) return kKeyspacesLevel;
   if (std::holds_alternative<NamespaceChange>(command)) return kAuthLevel;

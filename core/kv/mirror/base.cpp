@@ -135,6 +135,7 @@ class BaseConverter {
     state.role = MirrorRole::kStandby;
     state.position = position_;
     records_[std::string(kMirrorKey)] = encode_mirror_state(state);
+    if (!state.peer_lineage.empty()) records_[std::string(kLineageKey)] = encode_lineages(state);
     if (dropped_revision_ != 0)
       records_[std::string(kDroppedRequestsKey)] = encode_dropped_requests(dropped_revision_);
     if (usage_.version != 0) records_[std::string(kStoreUsageKey)] = encode_store_usage(usage_);
@@ -274,7 +275,7 @@ class BaseConverter {
   Status finish_machine() {
     if (std::max(machine_->revision, dropped_revision_) > kRevisionMax)
       return corrupt("its revision is too high");
-    if (target_.state.role == MirrorRole::kCopying) {
+    if (!target_.state.has_data_of_peer()) {
       if (Status s = check_replaceable(own_.revision, machine_->revision); !s.ok()) return s;
       // Watches and readers of the old data must fail, and not continue in another history.
       const bool had_users = !has_own_rules() && target_.rules.users().size() > 1;

@@ -34,6 +34,7 @@ struct MirrorEntry {
   uint64_t log_time_ms = 0;
   uint64_t unix_time_ms = 0;
   Bytes new_session_secret;
+  StepInputs inputs = {};
 
   // Returns the secret of `rules`, if they have one.
   Bytes session_secret(const auth::Rules& rules) const {

@@ -1,7 +1,10 @@
 // Binary and JSON encodings of the structs that list their members in `fields(self, visit)`.
 //
-// A member is a number, a bool, an enum with names_of(), a string, a vector of strings or another
-// such struct.  In JSON, the strings of a member whose name ends in "_base64" are encoded so.
+// A member is a number, a bool, an enum with names_of(), a string, another such struct, or a vector
+// of these.  In JSON, the strings of a member whose name ends in "_base64" are encoded so.
+//
+// Older versions do not know the members in `added_fields(self, visit)`.  JSON has them only if
+// they are set, and put_fields() omits them.
 #pragma once
 
 #include <algorithm>
@@ -21,14 +24,26 @@ namespace kvstore::kv {
 using Strings = std::vector<std::string>;
 
 template <typename T>
+concept FieldList = std::is_same_v<T, std::vector<typename T::value_type>>;
+
+void visit_added_fields(auto& value, const auto& visit) {
+  if constexpr (requires { value.added_fields(value, visit); }) value.added_fields(value, visit);
+}
+
+template <typename T>
+bool is_field_set(const T& member) {
+  return member != T();
+}
+
+template <typename T>
 void put_fields(Encoder* e, const T& value) {
   if constexpr (std::is_scalar_v<T>) {
     e->varint(static_cast<uint64_t>(value));
   } else if constexpr (std::is_convertible_v<T, Bytes>) {
     e->bytes(value);
-  } else if constexpr (std::is_same_v<T, Strings>) {
+  } else if constexpr (FieldList<T>) {
     e->varint(value.size());
-    for (const std::string& text : value) e->bytes(text);
+    for (const auto& one : value) put_fields(e, one);
   } else {
     T::fields(value, [e](Bytes, const auto& member) { put_fields(e, member); });
   }
@@ -45,8 +60,8 @@ void take_fields(Decoder* d, T* value) {
     }
   } else if constexpr (std::is_convertible_v<T, Bytes>) {
     *value = d->bytes();
-  } else if constexpr (std::is_same_v<T, Strings>) {
-    for (uint64_t n = d->count(); n != 0 && d->ok(); n--) value->emplace_back(d->bytes());
+  } else if constexpr (FieldList<T>) {
+    for (uint64_t n = d->count(); n != 0 && d->ok(); n--) take_fields(d, &value->emplace_back());
   } else {
     T::fields(*value, [d](Bytes, auto& member) { take_fields(d, &member); });
   }
@@ -75,14 +90,17 @@ Json fields_to_json(const T& value, Bytes name = {}) {
     return value;
   } else if constexpr (std::is_same_v<T, std::string>) {
     return name.ends_with("_base64") ? sdk::base64_encode(value) : value;
-  } else if constexpr (std::is_same_v<T, Strings>) {
+  } else if constexpr (FieldList<T>) {
     Json list = Json::array();
-    for (const std::string& text : value) list.push_back(fields_to_json<Json>(text, name));
+    for (const auto& one : value) list.push_back(fields_to_json<Json>(one, name));
     return list;
   } else {
     Json object = Json::object();
     T::fields(value, [&object](const char* key, const auto& member) {
       object[key] = fields_to_json<Json>(member, key);
+    });
+    visit_added_fields(value, [&object](const char* key, const auto& member) {
+      if (is_field_set(member)) object[key] = fields_to_json<Json>(member, key);
     });
     return object;
   }
@@ -117,8 +135,9 @@ Status fields_from_json(const Json& json, UnknownFields unknown, T* value, Bytes
     auto bytes = name.ends_with("_base64") ? sdk::base64_decode(text) : text;
     if (!bytes) return wrong(" is not valid base64");
     *value = std::move(*bytes);
-  } else if constexpr (std::is_same_v<T, Strings>) {
-    if (!json.is_array()) return wrong(" must be a list of strings");
+  } else if constexpr (FieldList<T>) {
+    if (!json.is_array())
+      return wrong(std::is_same_v<T, Strings> ? " must be a list of strings" : " must be a list");
     for (auto it = json.begin(); it != json.end() && status.ok(); ++it)
       status = fields_from_json(*it, unknown, &value->emplace_back(), name);
   } else {
@@ -126,9 +145,11 @@ Status fields_from_json(const Json& json, UnknownFields unknown, T* value, Bytes
     for (auto it = json.begin(); it != json.end() && status.ok(); ++it) {
       if (unknown == UnknownFields::kRefuse)
         status = wrong(" has the unknown field '" + it.key().substr(0, 64) + "'");
-      T::fields(*value, [&](Bytes key, auto& member) {
+      const auto take = [&](Bytes key, auto& member) {
         if (key == it.key()) status = fields_from_json(*it, unknown, &member, key);
-      });
+      };
+      T::fields(*value, take);
+      visit_added_fields(*value, take);
     }
   }
   return status;

@@ -3,11 +3,15 @@
 
 #include <kvstore/sdk/text/prefix.hpp>
 
+#include <fmt/format.h>
+
 #include "kv/auth/records.hpp"
 #include "kv/commands/fingerprint.hpp"
 #include "kv/commands/validate.hpp"
 #include "kv/mirror/event_log.hpp"
 #include "kv/read/reader.hpp"
+#include "kv/records/alarms.hpp"
+#include "kv/records/namespace_records.hpp"
 #include "kv/records/system_records.hpp"
 
 namespace kvstore::kv {
@@ -28,10 +32,37 @@ std::string digest_of(const ContentHash& hash) {
   return digest;
 }
 
+// A standby takes all that its source has, so it can be far above its quotas.
+Result<std::string> read_put_error(View& view, const MirrorState& state, uint64_t quota_bytes) {
+  const Result<Alarms> alarms = read_system(view, kAlarmsKey, decode_alarms);
+  const Result<MachineRecord> machine = read_system(view, kMachineKey, decode_machine);
+  const Result<StoreUsage> usage = read_store_usage(view);
+  Result<std::vector<Namespace>> spaces =
+      state.peer.own_rules ? read_namespaces(view) : std::vector<Namespace>();
+  for (Status s : {alarms.status(), machine.status(), usage.status(), spaces.status()}) {
+    if (!s.ok()) return s;
+  }
+  if (Status s = check_growth(*alarms); !s.ok()) return std::string(s.message());
+  if (quota_bytes != 0 && usage->space.bytes + machine->history_bytes >= quota_bytes) {
+    return fmt::format("its data and history fill the quota of {} bytes: raise limits.quota_bytes",
+                       quota_bytes);
+  }
+  // Any user can read the status, so it names no prefix and no usage.
+  spaces->push_back(usage->space);
+  for (const Namespace& space : *spaces) {
+    const bool has_all_keys = space.keys_max != 0 && space.keys >= space.keys_max;
+    if (!has_all_keys && (space.bytes_max == 0 || space.bytes < space.bytes_max)) continue;
+    return fmt::format("{} has reached its quota of {}: raise the quota",
+                       space.prefix.empty() ? "the keyspace" : "a namespace",
+                       has_all_keys ? "keys" : "bytes");
+  }
+  return std::string();
+}
+
 }  // namespace
 
-Result<MirrorStatus> read_mirror_status(View& view, uint64_t unix_time_ms) {
-  const Result<MirrorState> state = read_mirror_state(view);
+Result<MirrorStatus> read_mirror_status(View& view, uint64_t unix_time_ms, const MirrorNode& node) {
+  Result<MirrorState> state = read_mirror_state(view);
   const Result<uint32_t> level = read_feature_level(view);
   const Result<auth::Settings> rules = read_system(view, auth::kSettingsKey, auth::decode_settings);
   const Result<FeedPosition> head = read_feed_head(view);
@@ -40,14 +71,21 @@ Result<MirrorStatus> read_mirror_status(View& view, uint64_t unix_time_ms) {
        {state.status(), level.status(), rules.status(), head.status(), events.status()}) {
     if (!s.ok()) return s;
   }
+  const Result<std::string> put_error = read_put_error(view, *state, node.quota_bytes);
+  if (!put_error) return put_error.status();
+  state->complete_lineages(node.cluster_id);
   return MirrorStatus{*state,
-                      {},
+                      node.cluster_id,
                       *level,
                       rules->mode == auth::Mode::kOn,
                       *head,
                       events->begin,
                       state->lag_ms(unix_time_ms),
-                      state->silence_ms(unix_time_ms)};
+                      state->silence_ms(unix_time_ms),
+                      node.stores_plaintext,
+                      *put_error,
+                      node.has_open_raft_port,
+                      node.allows_plaintext};
 }
 
 Result<DataPage> serve_query(View& view, const ValueQuery& query) {

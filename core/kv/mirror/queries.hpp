@@ -21,6 +21,9 @@ struct MirrorStatus : MirrorState {
   uint64_t current_lag_ms = 0;
   uint64_t report_age_ms = 0;
   bool stores_plaintext = false;  // this node has no encryption at rest; older ones do not tell
+  std::string put_error = {};     // why its alarms or quotas would refuse puts if it were a primary
+  bool has_open_raft_port = false;  // through which auth could be bypassed
+  bool allows_plaintext = false;    // auth.allow_plaintext
 
   static void fields(auto& self, const auto& visit) {
     visit("cluster_id", self.cluster_id);
@@ -32,10 +35,24 @@ struct MirrorStatus : MirrorState {
     visit("feature_level", self.feature_level);
     visit("auth_on", self.auth_on);
     visit("stores_plaintext", self.stores_plaintext);
+    visit("lineage", self.lineage);
+    visit("peer_lineage", self.peer_lineage);
+    visit("put_error", self.put_error);
+    visit("open_raft_port", self.has_open_raft_port);
+    visit("allow_plaintext", self.allows_plaintext);
   }
 };
-// Sets all but the cluster id and `stores_plaintext`.
-Result<MirrorStatus> read_mirror_status(View& view, uint64_t unix_time_ms);
+
+// The part of a status that only the node knows.
+struct MirrorNode {
+  std::string cluster_id = {};
+  uint64_t quota_bytes = 0;  // for its data and history; 0: none
+  bool has_open_raft_port = false;
+  bool allows_plaintext = false;
+  bool stores_plaintext = false;
+};
+Result<MirrorStatus> read_mirror_status(View& view, uint64_t unix_time_ms,
+                                        const MirrorNode& node = {});
 
 struct FeedPage {
   std::string records;

@@ -7,6 +7,11 @@
 namespace kvstore::kv {
 namespace {
 
+// Sites that cannot reach each other must not choose the same revisions.  Restores use the first
+// few gaps, and each failover a random point beyond them.  That allows approximately 1,500 of them.
+constexpr uint64_t kRestoreGaps = 10;
+constexpr uint64_t kFailoverSpread = uint64_t{1} << 36;
+
 Status check_texts(const Strings& texts, uint64_t count_max, const char* what) {
   const auto fits = [](Bytes text) { return !text.empty() && text.size() <= kMirrorTextBytesMax; };
   if (texts.size() > count_max)
@@ -15,10 +20,11 @@ Status check_texts(const Strings& texts, uint64_t count_max, const char* what) {
   return invalid(fmt::format("{} must have 1 to {} bytes", what, kMirrorTextBytesMax));
 }
 
-Status check_peer(const MirrorPeer& peer) {
-  for (Status s : {check_texts({peer.id, peer.address}, 2, "the peer's id and address"),
-                   check_texts(peer.upstream, kMirrorChainMax, "upstream clusters"),
-                   check_texts(peer.prefixes, kMirrorPrefixesMax, "prefixes")}) {
+Status check_peer(const MirrorPeer& peer, const Lineage& lineage) {
+  for (Status s :
+       {check_texts({peer.id, peer.address}, 2, "the peer's id and address"),
+        check_texts(peer.upstream, kMirrorChainMax, "upstream clusters"),
+        check_texts(peer.prefixes, kMirrorPrefixesMax, "prefixes"), check_lineage(lineage)}) {
     if (!s.ok()) return s;
   }
   if (peer.own_rules || peer.prefixes.empty()) return Status();
@@ -40,6 +46,26 @@ MirrorState with_role(MirrorState state, MirrorRole role, const RoleContext& sto
   return state;
 }
 
+// Returns true if a new source has every revision of this store.
+bool is_included(const MirrorState& state, const FollowStep& step, const RoleContext& store) {
+  const Fork fork = find_fork(state.lineage, step.lineage);
+  return fork.is_known && step.peer.prefixes.empty() &&
+         store.head.revision <= std::min(fork.revision, step.position.revision);
+}
+
+Result<uint64_t> revision_of_failover(const MirrorState& state, const PromoteStep& step,
+                                      const RoleContext& store, uint64_t steps) {
+  uint64_t known =
+      std::max({store.head.revision, state.report.source_revision, step.above_revision});
+  for (const Timeline& timeline : state.peer_lineage) known = std::max(known, timeline.revision);
+  if (known > kBumpRevisionMax - steps * kRevisionGap)
+    return invalid(fmt::format("revision {} is too high to be raised", known));
+  const uint64_t lowest = known + steps * kRevisionGap;
+  if (!store.keeps_lineage()) return lowest;
+  const uint64_t offset = kRestoreGaps * kRevisionGap + store.inputs.random % kFailoverSpread;
+  return lowest + offset % ((kBumpRevisionMax - lowest) / 2 + 1);
+}
+
 }  // namespace
 
 Status mirror_changed() {
@@ -59,16 +85,22 @@ Status check_replaceable(uint64_t own_revision, uint64_t source_revision) {
 Result<MirrorState> after_step(MirrorState state, const FollowStep& step,
                                const RoleContext& store) {
   using enum MirrorRole;
-  if (Status s = check_peer(step.peer); !s.ok()) return s;
+  if (Status s = check_peer(step.peer, step.lineage); !s.ok()) return s;
   const bool is_same = !step.force && step.peer.id == state.peer.id &&
                        step.peer.prefixes == state.peer.prefixes &&
                        step.peer.own_rules == state.peer.own_rules;
   if (is_same && state.follows()) {
+    if (state.has_data_of_peer() &&
+        !may_include(step.lineage, state.peer_lineage, store.head.revision))
+      return Status(Code::kConflict, "the source has another history", Reason::kMirrorDiverged);
     state.version++;
   } else if (is_same && state.role == kDemoted && step.epoch > state.epoch &&
              step.position.revision == store.head.revision) {
     state = with_role(state, kStandby, store);
     state.position = step.position;
+  } else if (!step.force && !state.is_primary() && is_included(state, step, store)) {
+    state = with_role(state, kCopying, store);
+    state.position = {.revision = store.head.revision};
   } else {
     const bool is_used = store.has_data || (store.has_rules && !step.peer.own_rules);
     if (!step.force && (is_used || !state.is_primary()))
@@ -79,6 +111,7 @@ Result<MirrorState> after_step(MirrorState state, const FollowStep& step,
     state.position = {};
   }
   state.peer = step.peer;
+  state.peer_lineage = step.lineage;
   state.epoch = step.epoch;
   return state;
 }
@@ -103,13 +136,17 @@ Result<MirrorState> after_step(MirrorState state, const ReportStep& step,
 
 Result<MirrorState> after_step(MirrorState state, const DemoteStep& step,
                                const RoleContext& store) {
-  if (Status s = check_peer(step.peer); !s.ok()) return s;
-  if (!state.is_primary()) return wrong_role(state, "demote");
+  if (Status s = check_peer(step.peer, step.lineage); !s.ok()) return s;
+  const bool fences = step.epoch > state.epoch;
+  if (!state.is_primary() && (!fences || step.lineage.empty())) return wrong_role(state, "demote");
   if (step.epoch < state.epoch) return mirror_changed();
+  const bool has_diverged = state.report.has_diverged;
+  state = with_role(state, fences ? MirrorRole::kFenced : MirrorRole::kDemoted, store);
+  state.report.has_diverged = has_diverged;
   state.peer = step.peer;
+  state.peer_lineage = step.lineage;
   state.handover = store.head;
-  return with_role(state, step.epoch > state.epoch ? MirrorRole::kFenced : MirrorRole::kDemoted,
-                   store);
+  return state;
 }
 
 Result<MirrorState> after_step(MirrorState state, const PromoteStep& step,
@@ -117,8 +154,14 @@ Result<MirrorState> after_step(MirrorState state, const PromoteStep& step,
   using enum MirrorRole;
   if (step.promotion == Promotion::kNone)
     return invalid("'promotion' must be switch, failover or detach");
-  if (state.is_primary()) return wrong_role(state, "promote");
-  if (state.role == kCopying && step.promotion != Promotion::kDetach)
+  if (state.is_primary()) {
+    if (step.promotion != Promotion::kFailover || step.above_revision == 0)
+      return wrong_role(state, "promote");
+    // It does not replace its former source, from which it may have been detached.
+    state.peer = {};
+    state.peer_lineage.clear();
+  }
+  if (step.promotion != Promotion::kDetach && !state.can_take_over())
     return wrong_role(state, "take over before the first copy is complete");
   // A former primary must pass its successor, which may have been promoted too.
   const uint64_t steps = state.follows() ? 1 : 2;
@@ -127,14 +170,18 @@ Result<MirrorState> after_step(MirrorState state, const PromoteStep& step,
     if (state.role != kStandby) return wrong_role(state, "switch");
     if (!state.position.includes(step.position)) return mirror_changed();
   } else if (step.promotion == Promotion::kFailover) {
-    const uint64_t known = std::max(store.head.revision, state.report.source_revision);
-    if (known > kBumpRevisionMax - steps * kRevisionGap)
-      return invalid(fmt::format("revision {} is too high to be raised", known));
-    state.handover.revision = known + steps * kRevisionGap;
+    const Result<uint64_t> revision = revision_of_failover(state, step, store, steps);
+    if (!revision) return revision.status();
+    state.handover.revision = *revision;
     if (state.role != kStandby) state.position = {.revision = store.head.revision};
   }
   state.epoch += steps;
   state.promotion = step.promotion;
+  if (store.keeps_lineage()) {
+    append_timeline({store.inputs.cluster_id, state.epoch, store.unix_time_ms,
+                     cause_of(step.promotion), store.head.revision, state.handover.revision},
+                    &state.lineage);
+  }
   return with_role(state, kPrimary, store);
 }
 

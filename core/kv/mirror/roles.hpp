@@ -14,6 +14,9 @@ struct RoleContext {
   bool has_rules = false;  // namespaces, or users other than root
   uint64_t unix_time_ms = 0;
   uint64_t log_time_ms = 0;
+  StepInputs inputs = {};
+
+  bool keeps_lineage() const { return !inputs.cluster_id.empty(); }
 };
 
 // These return the state after a step whose version is that of `state`, or the refusal.  After a

@@ -39,8 +39,8 @@ Status Standby::check(const Command& command) const {
   return is_allowed ? Status() : state_->check_writable();
 }
 
-Status Standby::run(const MirrorCommand& command, const MirrorEntry& entry, CommandResult* result) {
-  const Result<MirrorStep> decoded = decode_mirror_step(command.step);
+Status Standby::run(const MirrorCommand& command, MirrorEntry entry, CommandResult* result) {
+  const Result<MirrorStep> decoded = decode_mirror_step(command.step, &entry.inputs);
   if (!decoded) return refuse_step(decoded.status(), result);
   const auto run_step = [&](const auto& step) {
     return step.version == state_->version ? take(step, entry, result)
@@ -58,9 +58,21 @@ Status Standby::take(const Step& step, const MirrorEntry& entry, CommandResult* 
       .has_data = machine.revision > 1 || parts_.leases.count() != 0,
       .has_rules = parts_.namespaces.size() != 0 || users.size() > users.count(auth::kRootName),
       .unix_time_ms = entry.unix_time_ms,
-      .log_time_ms = entry.log_time_ms};
-  Result<MirrorState> next = after_step(*state_, step, store);
+      .log_time_ms = entry.log_time_ms,
+      .inputs = entry.inputs};
+  MirrorState current = *state_;
+  if (store.keeps_lineage()) {
+    current.complete_lineages(entry.inputs.cluster_id);
+  } else if (!std::is_same_v<Step, ReportStep>) {
+    // Older members leave the record as it is.  The new version invalidates it.
+    current.lineage = current.peer_lineage = Lineage();
+  }
+  Result<MirrorState> next = after_step(std::move(current), step, store);
   if (!next) return refuse_step(next.status(), result);
+  if (store.keeps_lineage()) {
+    parts_.batch.ops().push_back(
+        {WriteOp::Kind::kPut, kTableSystem, std::string(kLineageKey), encode_lineages(*next)});
+  }
   if (next->handover.revision > machine.revision) {
     machine.revision = next->handover.revision;
     machine.compact(machine.revision, /*watchable=*/false);

@@ -22,7 +22,7 @@ class Standby {
   Status check(const Command& command) const;
 
   // Requires that the entry is alone in its batch.  Returns an error only if the store failed.
-  Status run(const MirrorCommand& command, const MirrorEntry& entry, CommandResult* result);
+  Status run(const MirrorCommand& command, MirrorEntry entry, CommandResult* result);
 
  private:
   template <typename Step>

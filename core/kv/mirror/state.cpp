@@ -8,10 +8,44 @@ namespace kvstore::kv {
 namespace {
 
 constexpr uint8_t kMirrorStateFormat = 1;
+constexpr uint8_t kLineageFormat = 1;
 // A mirror reports every second.
 constexpr uint64_t kReportIsCurrentMs = 2'000;
 
+// The peer and the epoch identify the newest timeline of the peer.
+Lineage derive_peer_lineage(const MirrorState& state) {
+  const MirrorPeer& peer = state.peer;
+  if (peer.id.empty() || state.role == MirrorRole::kDemoted) return {};
+  const uint64_t epoch = state.follows()      ? state.epoch
+                         : state.is_primary() ? state.epoch - 1
+                                              : state.epoch + 1;
+  return {{peer.upstream.empty() ? peer.id : peer.upstream.back(), epoch}};
+}
+
 }  // namespace
+
+void MirrorState::complete_lineages(const std::string& cluster_id) {
+  if (peer_lineage.empty()) peer_lineage = derive_peer_lineage(*this);
+  const auto copied = [&] {
+    return peer.prefixes.empty() ? peer_lineage : lineage_of_part(peer_lineage, cluster_id);
+  };
+  if (role == MirrorRole::kStandby) {
+    lineage = copied();
+  } else if (!lineage.empty()) {
+    if (lineage.back().cluster_id.empty()) lineage.back().cluster_id = cluster_id;
+  } else if (promotion != Promotion::kNone) {
+    lineage = copied();
+    // The position of a former primary is not in the history of its peer.
+    const bool was_primary = promotion == Promotion::kFailover
+                                 ? handover.revision >= position.revision + 2 * kRevisionGap
+                                 : handover.revision != position.revision;
+    append_timeline({cluster_id, epoch, 0, cause_of(promotion), was_primary ? 0 : position.revision,
+                     handover.revision},
+                    &lineage);
+  } else if (role != MirrorRole::kCopying) {
+    lineage = {{cluster_id, epoch}};
+  }
+}
 
 uint64_t MirrorState::silence_ms(uint64_t unix_time_ms) const {
   return is_primary() ? 0 : unix_time_ms - std::min(unix_time_ms, report_time_ms);
@@ -39,17 +73,51 @@ std::string encode_mirror_state(const MirrorState& state) {
   return out;
 }
 
-Result<MirrorState> decode_mirror_state(Bytes bytes) {
-  Decoder d(bytes);
-  if (d.u8() != kMirrorStateFormat) return corrupt("mirror state: unknown format");
+std::string encode_lineages(const MirrorState& state) {
+  std::string out(1, kLineageFormat);
+  Encoder e(&out);
+  e.varint(state.version);
+  put_fields(&e, state.lineage);
+  put_fields(&e, state.peer_lineage);
+  return out;
+}
+
+Result<MirrorState> decode_mirror_state(Bytes state_record, Bytes lineage_record) {
   MirrorState state;
-  take_fields(&d, &state);
-  if (!d.done()) return corrupt("mirror state: malformed");
+  if (Decoder d(state_record); !state_record.empty()) {
+    if (d.u8() != kMirrorStateFormat) return corrupt("mirror state: unknown format");
+    take_fields(&d, &state);
+    if (!d.done()) return corrupt("mirror state: malformed");
+  }
+  if (Decoder d(lineage_record); !lineage_record.empty()) {
+    if (d.u8() != kLineageFormat) return corrupt("lineage: unknown format");
+    if (d.varint() != state.version && d.ok()) return state;
+    take_fields(&d, &state.lineage);
+    take_fields(&d, &state.peer_lineage);
+    if (!d.done()) return corrupt("lineage: malformed");
+  }
   return state;
 }
 
 Result<MirrorState> read_mirror_state(View& view) {
-  return read_system(view, kMirrorKey, decode_mirror_state);
+  const auto copy = +[](Bytes bytes) -> Result<std::string> {
+    if (bytes.empty()) return corrupt("mirror state: empty record");
+    return std::string(bytes);
+  };
+  const Result<std::string> state = read_system(view, kMirrorKey, copy);
+  const Result<std::string> lineages = state ? read_system(view, kLineageKey, copy) : state;
+  return lineages ? decode_mirror_state(*state, *lineages) : lineages.status();
+}
+
+// The new cluster has no id yet, so complete_lineages() adds it.
+MirrorState restored_mirror_state(MirrorState saved, const std::string& cluster_id,
+                                  uint64_t parent_revision, uint64_t revision) {
+  saved.complete_lineages(cluster_id);
+  MirrorState restored;
+  restored.lineage = std::move(saved.lineage);
+  append_timeline({"", 0, 0, Timeline::Cause::kRestore, parent_revision, revision},
+                  &restored.lineage);
+  return restored;
 }
 
 }  // namespace kvstore::kv

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "kv/mirror/feed.hpp"
+#include "kv/mirror/lineage.hpp"
 #include "kv/store.hpp"
 
 namespace kvstore::kv {
@@ -17,7 +18,7 @@ enum class MirrorRole : uint8_t {
   kCopying,  // waits for the first base of its source, and serves its old state until then
   kStandby,
   kDemoted,  // was the primary until a planned switch, and does not follow the new one yet
-  kFenced,   // was the primary until its standby was promoted, and may have writes that it lacks
+  kFenced,   // another store was promoted in its place or its primary's, and may lack its writes
 };
 constexpr std::array<const char*, 5> names_of(MirrorRole) {
   return {"primary", "copying", "standby", "demoted", "fenced"};
@@ -33,6 +34,11 @@ enum class Promotion : uint8_t {
 constexpr std::array<const char*, 4> names_of(Promotion) {
   return {"none", "switch", "failover", "detach"};
 }
+
+constexpr Timeline::Cause cause_of(Promotion promotion) {
+  return static_cast<Timeline::Cause>(promotion);
+}
+static_assert(cause_of(Promotion::kDetach) == Timeline::Cause::kDetach);
 
 inline constexpr uint64_t kMirrorPrefixesMax = 64;
 inline constexpr uint64_t kMirrorChainMax = 16;
@@ -93,6 +99,18 @@ struct MirrorState {
   uint64_t report_time_ms = 0;      // Unix time
   uint64_t report_log_time_ms = 0;  // log time
 
+  // Key "lineage".  They are empty if the version has changed below kLineageLevel.
+  Lineage lineage;       // of its data; a standby may not have reached the last timelines yet
+  Lineage peer_lineage;  // for a primary: of the one that it replaced
+
+  // Fills both lineages, as far as the other members tell them.  `cluster_id` is this store's.
+  void complete_lineages(const std::string& cluster_id);
+  // Returns false if its data is of another history, which a base will replace.
+  bool has_data_of_peer() const { return role == MirrorRole::kStandby || position.revision != 0; }
+  // Returns false while it waits for a base, unless it has an earlier state of the same data.
+  bool can_take_over() const {
+    return role != MirrorRole::kCopying || find_fork(lineage, peer_lineage).is_known;
+  }
   bool is_primary() const { return role == MirrorRole::kPrimary; }
   bool follows() const { return role == MirrorRole::kCopying || role == MirrorRole::kStandby; }
   // Returns the time since the last report.
@@ -117,10 +135,17 @@ struct MirrorState {
 };
 using MirrorStatePtr = std::shared_ptr<const MirrorState>;
 inline constexpr Bytes kMirrorKey = "mirror";
+inline constexpr Bytes kLineageKey = "lineage";
 
 std::string encode_mirror_state(const MirrorState& state);
-// These return CORRUPT if the record is malformed.
-Result<MirrorState> decode_mirror_state(Bytes bytes);
+std::string encode_lineages(const MirrorState& state);
+// These return CORRUPT if a record is malformed.  An empty one counts as absent.
+Result<MirrorState> decode_mirror_state(Bytes state_record, Bytes lineage_record = {});
 Result<MirrorState> read_mirror_state(View& view);
+
+// Returns the state of a store that continues at `revision` from a backup of `cluster_id`, which
+// ends at `parent_revision`.
+MirrorState restored_mirror_state(MirrorState saved, const std::string& cluster_id,
+                                  uint64_t parent_revision, uint64_t revision);
 
 }  // namespace kvstore::kv

@@ -20,7 +20,8 @@ struct FollowStep {
   uint64_t epoch = 0;
   // The head of the source.  For a demoted store that follows its successor: that one's handover.
   FeedPosition position = {};
-  bool force = false;  // a base will replace the data, wherever it came from
+  bool force = false;    // a base will replace the data, wherever it came from
+  Lineage lineage = {};  // of the source
 
   static void fields(auto& self, const auto& visit) {
     visit("version", self.version);
@@ -29,6 +30,7 @@ struct FollowStep {
     visit("position", self.position);
     visit("force", self.force);
   }
+  static void added_fields(auto& self, const auto& visit) { visit("lineage", self.lineage); }
 };
 
 // Replaces the state with the base (base.hpp) in an upload.
@@ -83,32 +85,39 @@ struct ReportStep {
 };
 
 // Ends the writes of a primary.  If `epoch` is above its own, `peer` has already replaced it.
-// Otherwise this begins a planned switch to `peer`.
+// Otherwise this begins a planned switch to `peer`.  With a lineage, any store can be fenced.
 struct DemoteStep {
   static constexpr const char* kVerb = "demote";
   uint64_t version = 0;
   MirrorPeer peer = {};
   uint64_t epoch = 0;
+  Lineage lineage = {};  // of the peer
 
   static void fields(auto& self, const auto& visit) {
     visit("version", self.version);
     visit("peer", self.peer);
     visit("epoch", self.epoch);
   }
+  static void added_fields(auto& self, const auto& visit) { visit("lineage", self.lineage); }
 };
 
 // Makes the store a primary.  A switch needs a standby that has reached `position`.  A failover
-// raises the revision by kRevisionGap.
+// raises the revision by at least kRevisionGap.
 struct PromoteStep {
   static constexpr const char* kVerb = "promote";
   uint64_t version = 0;
   Promotion promotion = Promotion::kNone;
   FeedPosition position = {};
+  // Not 0: a failover also passes this revision of another store, and works on a primary too.
+  uint64_t above_revision = 0;
 
   static void fields(auto& self, const auto& visit) {
     visit("version", self.version);
     visit("promotion", self.promotion);
     visit("position", self.position);
+  }
+  static void added_fields(auto& self, const auto& visit) {
+    visit("above_revision", self.above_revision);
   }
 };
 
@@ -116,19 +125,21 @@ struct PromoteStep {
 using MirrorStep =
     std::variant<FollowStep, InstallStep, ApplyStep, ReportStep, DemoteStep, PromoteStep>;
 
-inline std::string encode_mirror_step(const MirrorStep& step) {
-  std::string out;
-  Encoder e(&out);
-  put_alternative(&e, step);
-  return out;
-}
+// From kLineageLevel on, the node that receives a change of the role adds these to it.
+struct StepInputs {
+  std::string cluster_id = {};  // empty: the step has format 1, and drops the lineages
+  uint64_t random = 0;
 
-inline Result<MirrorStep> decode_mirror_step(Bytes bytes) {
-  MirrorStep step;
-  Decoder d(bytes);
-  take_alternative(&d, &step);
-  if (!d.done()) return invalid("the step of the mirror is malformed");
-  return step;
-}
+  static void fields(auto& self, const auto& visit) {
+    visit("cluster_id", self.cluster_id);
+    visit("random", self.random);
+  }
+};
+
+// Returns true if the step must be encoded with inputs, in a store of this feature level.
+bool needs_inputs(const MirrorStep& step, uint32_t feature_level);
+std::string encode_mirror_step(const MirrorStep& step, const StepInputs& inputs = {});
+Result<MirrorStep> decode_mirror_step(Bytes bytes, StepInputs* inputs = nullptr);
+uint32_t level_of_mirror_step(Bytes encoded);
 
 }  // namespace kvstore::kv

@@ -200,8 +200,8 @@ bool is_omitted(const RestoreFile& file, const wire::SnapshotPair& pair) {
   if (pair.key == kv::kCatalogKey || pair.key == kv::kStoreUsageKey) return true;
   if (pair.key == kv::kAlarmsKey) return true;  // they concern the old cluster
   // The copy of a standby is a primary, and no mirror follows it yet.
-  if (pair.key == kv::kMirrorKey || pair.key == kv::kEventBoundsKey ||
-      pair.key.starts_with(kv::kEventPrefix))
+  if (pair.key == kv::kMirrorKey || pair.key == kv::kLineageKey ||
+      pair.key == kv::kEventBoundsKey || pair.key.starts_with(kv::kEventPrefix))
     return true;
   return file.drops_users && pair.key.starts_with(kv::auth::kPrefix);
 }
@@ -227,6 +227,30 @@ Status put_renewed(plugin::Restore* restore, const RestoreFile& file,
     pair.value = values.emplace_back(*value);
   }
   return put_pairs(restore, changed);
+}
+
+// The system records of a snapshot that a restore needs at its end.  Empty: it has none.
+struct SavedRecords {
+  std::string machine, mirror, lineage;
+
+  void take(const wire::SnapshotPair& pair) {
+    if (pair.table != kv::kTableSystem) return;
+    if (pair.key == kv::kMachineKey) machine = pair.value;
+    if (pair.key == kv::kMirrorKey) mirror = pair.value;
+    if (pair.key == kv::kLineageKey) lineage = pair.value;
+  }
+};
+
+// Adds a timeline for the restore.  Versions below kLineageLevel ignore the record.
+Status put_lineage(plugin::Restore* restore, const RestoreFile& file, const SavedRecords& saved) {
+  if (saved.machine.empty() || migration::is_format1_machine(saved.machine)) return Status();
+  Result<kv::MirrorState> state = kv::decode_mirror_state(saved.mirror, saved.lineage);
+  if (!state) return with_path(file.path, state.status());
+  const std::string record = kv::encode_lineages(kv::restored_mirror_state(
+      std::move(*state), cluster_id_text(file.header.cluster),
+      file.changes ? file.changes->last_revision : file.header.revision, file.revision));
+  const wire::SnapshotPair pair{kv::kTableSystem, kv::kLineageKey, record};
+  return put_pairs(restore, {&pair, 1});
 }
 
 Result<wire::SnapshotFileHeader> read_restore_header(const ServerOptions& options) {
@@ -381,18 +405,17 @@ Status restore_state(const RestoreFile& file, plugin::StateStore* state,
                      const raft::Configuration& configuration) {
   Result<plugin::Restore> restore = state->restore();
   if (!restore) return restore.status();
-  bool has_machine = false;
+  SavedRecords saved;
   wire::SnapshotFileReader reader([&](std::span<const wire::SnapshotPair> pairs) {
-    has_machine = has_machine || std::ranges::any_of(pairs, [](const wire::SnapshotPair& pair) {
-                    return pair.table == kv::kTableSystem && pair.key == kv::kMachineKey;
-                  });
+    for (const wire::SnapshotPair& pair : pairs) saved.take(pair);
     return put_renewed(&*restore, file, pairs);
   });
   if (Status s = read_file(file, /*whole=*/true, &reader); !s.ok()) return s;
   if (reader.fingerprint() != file.fingerprint) {
     return {Code::kInvalid, file.path + " was replaced while it was being read: restart the node"};
   }
-  if (!has_machine && file.header.revision == 0) {  // a store that was never written
+  if (Status s = put_lineage(&*restore, file, saved); !s.ok()) return s;
+  if (saved.machine.empty() && file.header.revision == 0) {  // a store that was never written
     const std::string machine = kv::encode_machine({});
     const wire::SnapshotPair pair{kv::kTableSystem, kv::kMachineKey, machine};
     if (Status s = put_renewed(&*restore, file, {&pair, 1}); !s.ok()) return s;

@@ -66,7 +66,11 @@ Engine::Engine(const Parts& parts, const ServerOptions& options)
              is_marked_catching_up(options.data_dir), options.node.group, parts.owner, parts.pool},
             options.auth),
       auth_verbs_(&gate_, options.peers_tls_required && options.auth.verifies_peers),
-      auth_startup_(&gate_, options.data_dir) {
+      auth_startup_(&gate_, options.data_dir),
+      mirror_verbs_(&gate_, parts.state, parts.fatal,
+                    !(options.peers_tls_required && options.auth.verifies_peers) &&
+                        !options.auth.trusts_loopback,
+                    options.node.group == 0 ? options.node.quota_bytes : 0) {
   parts_.state->set_release_view([this] { return release_oldest_view(&view_holders_); });
   parts_.watches->attach(&gate_);
 }

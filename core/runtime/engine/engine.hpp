@@ -173,7 +173,7 @@ class Engine {
   Gate gate_;
   AuthVerbs auth_verbs_;
   AuthStartup auth_startup_;
-  MirrorVerbs mirror_verbs_{&gate_, parts_.state, parts_.fatal};
+  MirrorVerbs mirror_verbs_;
 };
 
 // Fills in the fields common to all results: leader, message and log position. The strings are

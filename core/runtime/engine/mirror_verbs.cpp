@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "kv/commands/command_codec.hpp"
+#include "kv/commands/validate.hpp"
 #include "kv/mirror/document.hpp"
 #include "kv/mirror/queries.hpp"
 #include "kv/mirror/steps.hpp"
@@ -43,8 +44,13 @@ struct MirrorVerbs::Job {
   std::vector<kv::Command> commands = {};
 };
 
-MirrorVerbs::MirrorVerbs(Gate* gate, kv::Store* state, FatalFn fatal)
-    : gate_(gate), state_(state), fatal_(std::move(fatal)) {
+MirrorVerbs::MirrorVerbs(Gate* gate, kv::Store* state, FatalFn fatal, bool has_open_raft_port,
+                         uint64_t quota_bytes)
+    : gate_(gate),
+      state_(state),
+      fatal_(std::move(fatal)),
+      has_open_raft_port_(has_open_raft_port),
+      quota_bytes_(quota_bytes) {
   worker_.start("kvs-mirror", gate->parts().pool, [](std::vector<std::function<void()>>* tasks) {
     for (auto& task : *tasks) std::exchange(task, nullptr)();
   });
@@ -75,7 +81,11 @@ Status MirrorVerbs::start(const JobPtr& job) {
     if (Status s = split_upload(request, &job->commands); !s.ok()) return s;
     propose(job, 0);
   } else {
-    job->commands.emplace_back(kv::MirrorCommand{kv::encode_mirror_step(std::move(request)),
+    const kv::MirrorStep step = std::move(request);
+    kv::StepInputs inputs;
+    if (kv::needs_inputs(step, gate_->parts().machine->feature_level()))
+      inputs = {gate_->parts().cluster_id(), read_be64(secure_random(sizeof inputs.random).data())};
+    job->commands.emplace_back(kv::MirrorCommand{kv::encode_mirror_step(step, inputs),
                                                  secure_random(kv::auth::kSecretBytes)});
     propose(job, 0);
   }
@@ -96,10 +106,9 @@ Status MirrorVerbs::start(const JobPtr& job) {
   if (verb == "mirror.promote") return start<kv::PromoteStep>(job);
   if (verb != "mirror.status") return {Code::kUnsupported, fmt::format("unknown verb '{}'", verb)};
   read(job, [this](kv::View& view) {
-    Result<kv::MirrorStatus> status = kv::read_mirror_status(view, gate_->parts().clock->wall_ms());
-    if (status) status->cluster_id = gate_->parts().cluster_id();
-    if (status) status->stores_plaintext = gate_->options().stores_plaintext;
-    return response_text(status);
+    const kv::MirrorNode node{gate_->parts().cluster_id(), quota_bytes_, has_open_raft_port_,
+                              gate_->options().allows_plaintext, gate_->options().stores_plaintext};
+    return response_text(kv::read_mirror_status(view, gate_->parts().clock->wall_ms(), node));
   });
   return Status();
 }
@@ -139,7 +148,7 @@ void MirrorVerbs::propose(const JobPtr& job, size_t next) {
   const kv::Command command = std::move(job->commands[next]);
   auto proposal = std::make_unique<Proposal>();
   proposal->command = kv::encode_command(command, job->verdict.caller);
-  proposal->level = kv::kMirrorLevel;
+  proposal->level = std::max(kv::kMirrorLevel, kv::required_level(command));
   proposal->deadline_ms = job->control->deadline_ms;
   proposal->may_forward = job->control->may_forward;
   const bool is_step = std::holds_alternative<kv::MirrorCommand>(command);

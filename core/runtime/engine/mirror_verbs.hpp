@@ -16,7 +16,9 @@ namespace kvstore::node::runtime {
 
 class MirrorVerbs {
  public:
-  MirrorVerbs(Gate* gate, kv::Store* state, FatalFn fatal);
+  // See kv::MirrorNode.
+  MirrorVerbs(Gate* gate, kv::Store* state, FatalFn fatal, bool has_open_raft_port,
+              uint64_t quota_bytes);
   // Later verbs fail with CANCELLED.
   void stop() { worker_.stop(); }
 
@@ -41,6 +43,8 @@ class MirrorVerbs {
   Gate* const gate_;
   kv::Store* const state_;
   const FatalFn fatal_;
+  const bool has_open_raft_port_;
+  const uint64_t quota_bytes_;
   Worker<std::function<void()>> worker_;
 };
 

@@ -1,0 +1,161 @@
+#include "lost_writes.hpp"
+
+#include <filesystem>
+#include <sstream>
+
+#include "backup/change_file.hpp"
+#include "durable_output.hpp"
+#include "export_lines.hpp"
+#include "mirror/verify.hpp"
+
+namespace kvstore::cli {
+namespace {
+
+mirror::Failure find_deletions(mirror::Side& old_primary, LostWrites* lost) {
+  const kv::FeedPosition& head = old_primary.status().head;
+  kv::FeedQuery query{{lost->revision, head.events, head.requests}};
+  while (query.change != 0 || query.from.revision < head.revision) {
+    const client::Result<kv::FeedPage> page = old_primary.cluster().ask(query);
+    if (!page) return page.error();
+    const Result<std::vector<kv::FeedRecord>> records = kv::decode_feed(page->records);
+    if (!records) return mirror::refusal(records.status().message());
+    for (const kv::FeedRecord& record : *records) {
+      const auto* change = std::get_if<kv::KeyChange>(&record);
+      if (change == nullptr || change->key.starts_with(backup::kStatusPrefix)) continue;
+      lost->deletions.erase(std::string(change->key));
+      // The new primary ends its leases itself, and their holders may have renewed them there.
+      if (change->version == 0 && !change->origin.expired) lost->deletions.emplace(change->key);
+    }
+    query = {page->next, page->next_change};
+  }
+  return std::nullopt;
+}
+
+// Also returns true if that is unknown.
+bool has_changed_rules(mirror::Side& old_primary, const kv::FeedPosition& since) {
+  const auto page = old_primary.cluster().ask(kv::FeedQuery{.from = since, .only_rules = true});
+  if (!page) return true;
+  const Result<std::vector<kv::FeedRecord>> records = kv::decode_feed(page->records);
+  return !records ||
+         (!records->empty() && std::holds_alternative<kv::SystemEvent>(records->front()));
+}
+
+mirror::Failure save_deletions(const std::set<std::string>& keys, const std::string& path) {
+  DurableOutput file(path, path + ".part");
+  std::optional<std::string> problem = file.open();
+  for (auto key = keys.begin(); key != keys.end() && !problem; ++key) {
+    Json line;
+    add_key(line, *key);
+    problem = file.write(line.dump() + '\n');
+  }
+  if (!problem) problem = file.commit(/*replace=*/false);
+  return problem ? mirror::refusal(*problem) : mirror::Failure();
+}
+
+// Compares the current keys of the former primary with those of the primary, so it needs no
+// history.
+//
+// Lifecycle: call is_lost() for each of the former's keys in order, and then finish().
+class KeyComparison {
+ public:
+  KeyComparison(mirror::Side* primary, LostWrites* lost)
+      : digests_(&primary->source(), {}), its_(digests_.next()), lost_(*lost) {}
+
+  bool is_lost(const client::Item& item) {
+    while (has_key() && (*its_)->key < item.key) skip_missing();
+    bool differs = item.mod_revision > lost_.revision;
+    if (!has_key() || (*its_)->key != item.key) return differs;
+    if (const kv::KeyChange& its = **its_; differs || its.revision <= lost_.revision)
+      differs = its.revision != item.mod_revision || its.value != kv::digest_of_value(item.value);
+    its_ = digests_.next();
+    return differs;
+  }
+
+  mirror::Failure finish() {
+    while (has_key()) skip_missing();
+    return mirror::failure_of(its_);
+  }
+
+ private:
+  bool has_key() const { return its_ && *its_ != nullptr; }
+
+  // A key with a lease or a TTL may have expired instead.
+  void skip_missing() {
+    const kv::KeyChange& its = **its_;
+    if (its.create_revision <= lost_.revision && its.lease == 0 && its.ttl_ms == 0 &&
+        !its.key.starts_with(backup::kStatusPrefix))
+      lost_.deletions.emplace(its.key);
+    its_ = digests_.next();
+  }
+
+  mirror::Digests digests_;
+  client::Result<const kv::KeyChange*> its_;  // the primary's next key
+  LostWrites& lost_;
+};
+
+// Also finds the deletions that the history no longer has.
+mirror::Failure save_puts(mirror::Side& primary, mirror::Side& former, const std::string& path,
+                          LostWrites* lost) {
+  DurableOutput file(path, path + ".part");
+  std::optional<std::string> problem = file.open();
+  if (problem) return mirror::refusal(*problem);
+  std::ostringstream lines;
+  ExportWriter writer(lines);
+  KeyComparison comparison(&primary, lost);
+  client::ListOptions all;
+  all.limit = 0;
+  const auto listed = former.cluster().client().stream(all, [&](const client::Item& item) {
+    lost->deletions.erase(item.key);  // a compaction may have cut the feed short
+    if (!comparison.is_lost(item) || item.key.starts_with(backup::kStatusPrefix)) return true;
+    writer.add(item);
+    problem = file.write(lines.view());
+    lines.str({});
+    return !problem;
+  });
+  if (!listed) return problem ? mirror::refusal(*problem) : listed.error();
+  if (mirror::Failure failed = comparison.finish()) return failed;
+  writer.finish(/*complete=*/true);
+  lost->puts = writer.keys();
+  problem = file.write(lines.view());
+  if (!problem) problem = file.commit(/*replace=*/false);
+  return problem ? mirror::refusal(*problem) : mirror::Failure();
+}
+
+}  // namespace
+
+mirror::Failure check_lost_writes_path(const std::string& path) {
+  for (const std::string& name : {path, path + ".deleted"}) {
+    std::error_code ignored;
+    if (std::filesystem::exists(name, ignored))
+      return mirror::refusal(name + " already exists: choose another --output");
+  }
+  const std::optional<std::string> problem = DurableOutput(path, path + ".part").open();
+  return problem ? mirror::refusal(*problem) : mirror::Failure();
+}
+
+client::Result<LostWrites> save_lost_writes(mirror::Side& primary, const kv::MirrorSide& planned,
+                                            mirror::Side& former, uint64_t shared_revision,
+                                            const std::string& path) {
+  LostWrites lost{shared_revision};
+  // Only a standby of `former` has a position in its feed.
+  if (const kv::FeedPosition& left = planned.position;
+      planned.has_peer(former.status()) && planned.peer.prefixes.empty() &&
+      (lost.revision == left.revision || lost.revision == 0)) {
+    // The feed checks the time of that revision, which tells more than the lineages.
+    const auto page = former.cluster().ask(kv::FeedQuery{left});
+    if (page && left.time_ms != 0) lost.revision = left.revision;
+    if (!page && page.error().code == "mirror_diverged") lost.revision = 0;
+    lost.has_rules = !planned.peer.own_rules && has_changed_rules(former, planned.position);
+  } else {
+    lost.has_rules = former.status().auth_on ||
+                     has_changed_rules(former, {.events = former.status().oldest_event});
+  }
+  mirror::Failure failed = lost.revision != 0 ? find_deletions(former, &lost) : mirror::Failure();
+  if (!failed || failed->code == "compacted") failed = save_puts(primary, former, path, &lost);
+  if (!failed && !lost.deletions.empty())
+    failed = save_deletions(lost.deletions, path + ".deleted");
+  if (failed) return *failed;
+  return lost;
+}
+
+}  // namespace kvstore::cli
