@@ -5,6 +5,7 @@
 
 #include <kvstore/sdk/text/json.hpp>
 
+#include "kv/auth/password_hash.hpp"
 #include "kv/commands/validate.hpp"
 #include "node/json_bytes.hpp"
 #include "node/json_fields.hpp"
@@ -20,7 +21,6 @@ constexpr Names kAccessNames = {"read", "write", "grant"};
 constexpr Names kCapabilityNames = {"maintain", "members", "backup"};
 constexpr Names kModeNames = {"off", "observe", "on"};
 
-constexpr size_t kHashBytesMax = 255;
 constexpr size_t kFieldBytesShown = 64;
 
 std::string quote_field(Bytes field) {
@@ -52,21 +52,6 @@ Document names_of_bits(uint8_t bits, const Names& names) {
     if ((bits >> i & 1) != 0) out.push_back(names[i]);
   }
   return out;
-}
-
-// Every login with the user's name costs one hash, so its cost must be bounded.  yescrypt has the
-// default parameters of libcrypt's costs 1 to 8; bcrypt has at most cost 14.
-bool is_supported_hash(Bytes hash) {
-  const auto is_hash_character = [](char c) {
-    return c == '$' || (c >= '.' && c <= '9') || (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z');
-  };
-  if (hash.size() < 50 || hash.size() > kHashBytesMax) return false;
-  if (!std::ranges::all_of(hash, is_hash_character) || hash[6] != '$') return false;
-  for (const Bytes start : {"j75", "j85", "j7T", "j8T", "j9T", "jAT", "jBT", "jCT"}) {
-    if (hash.starts_with("$y$") && hash.substr(3, 3) == start) return true;
-  }
-  const Bytes kind = hash.substr(0, 4), cost = hash.substr(4, 2);
-  return (kind == "$2a$" || kind == "$2b$" || kind == "$2y$") && cost >= "04" && cost <= "14";
 }
 
 void set_bytes(const std::string& field, const std::string& bytes, Document* out) {
@@ -174,7 +159,7 @@ std::optional<std::string> Arguments::password() {
 
 std::optional<std::string> Arguments::password_hash() {
   std::optional<std::string> hash = text("password_hash");
-  if (!hash || is_supported_hash(*hash)) return hash;
+  if (!hash || kv::auth::is_supported_hash(*hash)) return hash;
   fail("'password_hash' must be a yescrypt hash of cost 1 to 8, or a bcrypt hash of cost 4 to 14");
   return std::nullopt;
 }

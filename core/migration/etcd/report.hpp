@@ -1,0 +1,25 @@
+// What a database for etcd contains, and what etcd cannot hold.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace kvstore::etcd {
+
+struct ExportReport {
+  uint64_t revision = 0;
+  uint64_t compacted_revision = 0;
+  uint64_t keys = 0;
+  uint64_t leases = 0;
+  uint64_t users = 0;
+  uint64_t roles = 0;
+  uint64_t bytes = 0;
+  bool is_auth_on = false;
+  // Auth is on, and root has a password or service keys, but none that etcd accepts.
+  bool locks_root_out = false;
+  // One line for each kind of loss.  They name users and roles, but no keys, so they can be logged.
+  std::vector<std::string> warnings;
+};
+
+}  // namespace kvstore::etcd
