@@ -21,5 +21,5 @@ kvs_library(kvstore_runtime
           replica/snapshot_export.cpp replica/state_hasher.cpp replica/state_migration.cpp replica/storage_limits.cpp
           replica/store_opener.cpp replica/stored_log.cpp replica/watch_service.cpp thread_pool.cpp
   LINK kvstore_credentials kvstore_node kvstore_plugin kvstore_abi)
-target_link_libraries(kvstore_runtime PRIVATE Boost::headers nlohmann_json::nlohmann_json Threads::Threads)
+target_link_libraries(kvstore_runtime PRIVATE kvstore_etcd_export Boost::headers nlohmann_json::nlohmann_json Threads::Threads)
 target_link_libraries(kvstore_runtime PUBLIC kvstore_audit)

@@ -24,6 +24,7 @@ struct Options : net::ServerOptions {
   bool etcd_rules = false;
   bool etcd_metrics = false;
   bool etcd_refusals = false;
+  bool etcd_snapshots = false;
   bool strict_reconfig_check = false;
   bool open_member_list = false;
   bool lease_refusals_in_body = false;

@@ -3,7 +3,9 @@
 #include <optional>
 #include <utility>
 
+#include "base/log.hpp"
 #include "kv/read/reader.hpp"
+#include "migration/etcd/export.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
 #include "runtime/engine/engine.hpp"
@@ -20,7 +22,9 @@ struct kvs_blob {
   kvstore::node::runtime::AuditRecord audit;  // finished before the first byte is delivered
   bool has_slot = false;                      // it counts against snapshot.downloads_max
   kvstore::sdk::FairShare::Claim claim;
+  bool is_for_etcd = false;
   std::unique_ptr<kvstore::kv::View> view;
+  std::optional<kvstore::etcd::Export> database;        // if set, used instead of `frames`
   std::optional<kvstore::wire::SnapshotFrames> frames;  // reads from the view
   std::string piece;                                    // the part of the file being delivered
   size_t delivered = 0;                                 // offset in `piece`
@@ -47,9 +51,30 @@ Status admit_blob(kvs_blob* b, Verdict verdict) {
 void end(kvs_blob* b, Status why) {
   b->ended = std::move(why);
   b->frames.reset();
+  b->database.reset();
   b->view.reset();
   std::string().swap(b->piece);
   b->delivered = 0;
+}
+
+// The download has no place for warnings, so they go to the log.
+Status begin_etcd_database(kvs_blob* b) {
+  const auto check_running = [engine = b->engine] {
+    return engine->blobs_stopped() ? Status(Code::kCancelled, "the node is shutting down")
+                                   : Status();
+  };
+  const Result<etcd::ExportReport> report =
+      b->database.emplace(b->view.get(), etcd::ExportOptions{.on_step = check_running}).prepare();
+  if (!report) return report.status();
+  for (const std::string& warning : report->warnings)
+    KVS_LOG(kWarn, "node", "snapshot in etcd's format: {}", warning);
+  // A refusal would leave the cluster without backups.
+  if (report->locks_root_out) {
+    KVS_LOG(kWarn, "node",
+            "snapshot in etcd's format: root could not log in to etcd; before restoring it there, "
+            "run 'kvstore-client snapshot convert --to etcd --root-password-file' on it");
+  }
+  return Status();
 }
 
 Status begin(kvs_blob* b) {
@@ -66,10 +91,15 @@ Status begin(kvs_blob* b) {
   if (!revisions) return revisions.status();
   if (Status s = gate.recheck(view->get(), &b->verdict, kSnapshotAccess); !s.ok()) return s;
   b->view = std::move(*view);
+  // In either format, this refuses a node that has no state of its cluster yet.
   Result<std::string> header =
       begin_snapshot_file(b->view.get(), node->identity, parts.clock->wall_ms(), &b->frames);
   if (!header) return header.status();
-  b->piece = std::move(*header);
+  if (!b->is_for_etcd) {
+    b->piece = std::move(*header);
+  } else if (Status s = begin_etcd_database(b); !s.ok()) {
+    return s;
+  }
   b->audit.finish(revisions->current);
   return Status();
 }
@@ -97,7 +127,7 @@ Status fill(kvs_blob* b, uint64_t bytes) {
       b->view ? b->engine->gate().recheck(&b->verdict, kSnapshotAccess) : begin(b);
   if (!allowed.ok()) return allowed;
   while (b->piece.size() < bytes) {
-    Result<bool> more = b->frames->next(&b->piece);
+    Result<bool> more = b->database ? b->database->next(&b->piece) : b->frames->next(&b->piece);
     if (!more) return more.status();
     if (!*more) break;
   }
@@ -112,9 +142,11 @@ kvs_status engine_blob_open(void* ctx, const kvs_call* call, const char* what, k
   Engine& engine = frontend->engine();
   const Result<kvs_call> c = call_from_abi(call);
   if (!c) return plugin::fill_error(err, c.status());
-  if (Bytes(what) != "snapshot") {
+  const bool is_for_etcd = Bytes(what) == "etcd-database";
+  if (Bytes(what) != "snapshot" && !is_for_etcd) {
     return plugin::fill_error(
-        err, Status(Code::kUnsupported, "unknown download: only 'snapshot' is supported"));
+        err, Status(Code::kUnsupported,
+                    "unknown download: only 'snapshot' and 'etcd-database' are supported"));
   }
   if (engine.blobs_stopped()) {
     return plugin::fill_error(err, Status(Code::kCancelled, "the node is shutting down"));
@@ -122,6 +154,7 @@ kvs_status engine_blob_open(void* ctx, const kvs_call* call, const char* what, k
   auto blob = std::make_unique<kvs_blob>();
   blob->owner = engine.parts().owner.lock();
   blob->engine = &engine;
+  blob->is_for_etcd = is_for_etcd;
   blob->audit = frontend->audit(*c, AuditAction::kSnapshot);
   blob->used_ms = engine.parts().clock->now_ms();
   Verdict verdict = engine.gate().judge(*c, kSnapshotAccess);

@@ -118,10 +118,19 @@ Task<> hash_latest(Call& call, const pb::HashRequest&, pb::HashResponse* respons
   response->set_hash(hashed.hash());
 }
 
+sdk::Download open_snapshot(Call& call) {
+  const kvs_call caller = engine_call(call);
+  if (!call.context().options.etcd_snapshots) return call.context().engine.snapshot(caller);
+  const kvs_engine* const engine = call.context().engine.table();
+  kvs_blob* blob = nullptr;
+  sdk::call_engine(engine->blob_open, engine->ctx, &caller, "etcd-database", &blob);
+  return {engine, blob};
+}
+
 // The engine's snapshot file, padded to whole blocks.
 class PaddedSnapshot {
  public:
-  explicit PaddedSnapshot(Call& call) : file_(call.context().engine.snapshot(engine_call(call))) {}
+  explicit PaddedSnapshot(Call& call) : file_(open_snapshot(call)) {}
 
   // Returns the next piece, or an empty string at the end.  May block on the disk.
   std::string next() {
