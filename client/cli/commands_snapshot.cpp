@@ -1,9 +1,5 @@
-// snapshot save, status, restore.
-#include <cerrno>
-#include <cstring>
+// snapshot save, status, restore, convert.
 #include <filesystem>
-#include <fstream>
-#include <functional>
 #include <memory>
 #include <optional>
 
@@ -13,13 +9,13 @@
 #include "commands_backup.hpp"
 #include "display.hpp"
 #include "durable_output.hpp"
-#include "etcd/file.hpp"
 #include "etcd_snapshot.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
 #include "progress.hpp"
 #include "restore_directory.hpp"
 #include "seal/sealed_file.hpp"
+#include "snapshot_convert.hpp"
 #include "wire/handshake.hpp"
 #include "wire/snapshot_file.hpp"
 
@@ -29,8 +25,6 @@ namespace {
 namespace fs = std::filesystem;
 using wire::SnapshotFileReader;
 using Failure = std::optional<std::string>;
-
-constexpr size_t kPieceBytes = 256 << 10;
 
 std::string time_text(uint64_t ms) {
   return format_utc(static_cast<int64_t>(ms / 1000)).value_or(std::to_string(ms) + " ms");
@@ -61,37 +55,6 @@ Json document_of(const SnapshotFileReader& reader) {
 std::string summary_of(const SnapshotFileReader& reader, const Io& io) {
   return "revision " + std::to_string(reader.header()->revision) + ", " +
          count_text(reader.keys(), "key", io.out_is_terminal) + ", " + format_bytes(reader.bytes());
-}
-
-// Decrypts a whole file and feeds it to `reader`.  Also passes the stored bytes to `sink`, if set.
-Failure read_file(const std::string& path, const seal::KeyPtr& key, Progress* progress,
-                  SnapshotFileReader* reader,
-                  const std::function<Failure(std::string_view)>& sink = {}) {
-  std::error_code status;
-  if (fs::is_directory(path, status)) return path + ": is a directory";
-  errno = 0;
-  std::ifstream in(path, std::ios::binary);
-  if (!in) return path + ": " + std::strerror(errno != 0 ? errno : EIO);
-  const uint64_t total = fs::file_size(path, status);
-  progress->set_total(status ? 0 : total, "bytes");
-  struct Finish {
-    Progress* progress;
-    ~Finish() { progress->finish(); }
-  } const finish{progress};
-  std::string piece(kPieceBytes, '\0');
-  seal::FileReader decrypter(key, "--key-file");
-  const auto feed = [&](Bytes plaintext) { return reader->feed(plaintext); };
-  for (uint64_t done = 0; in;) {
-    in.read(piece.data(), static_cast<std::streamsize>(piece.size()));
-    const std::string_view got(piece.data(), static_cast<size_t>(in.gcount()));
-    if (Status s = decrypter.feed(got, feed); !s.ok()) return path + ": " + s.message();
-    if (Failure failed = sink ? sink(got) : std::nullopt) return failed;
-    progress->update(done += got.size());
-  }
-  if (in.bad()) return path + ": " + std::strerror(errno != 0 ? errno : EIO);
-  if (Status s = decrypter.finish(feed); !s.ok()) return path + ": " + s.message();
-  if (Status s = reader->finish(); !s.ok()) return path + ": " + s.message();
-  return std::nullopt;
 }
 
 // Verifies a snapshot download while writing it to a file or stream.  With a key, it encrypts the
@@ -177,18 +140,22 @@ bool is_special_file(const fs::path& path) {
                                        fs::equivalent(path.parent_path(), "/dev", ignored));
 }
 
+Failure check_snapshot_output(const std::string& path, bool force, const Io& io) {
+  if (path == "-") {
+    if (io.out_is_terminal) return "standard output is a terminal: redirect it, or name a file";
+    return std::nullopt;
+  }
+  if (is_special_file(path)) return path + " is not a regular file; use - for standard output";
+  std::error_code ignored;
+  if (!force && fs::exists(path, ignored))
+    return path + " already exists; use --force to replace it";
+  return std::nullopt;
+}
+
 int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
   const bool to_file = options.file != "-";
-  if (!to_file && io.out_is_terminal)
-    return fail_locally(options, io, "standard output is a terminal: redirect it, or name a file");
-  if (to_file && is_special_file(options.file)) {
-    return fail_locally(options, io,
-                        options.file + " is not a regular file; use - for standard output");
-  }
-  std::error_code status;
-  if (to_file && !options.force && fs::exists(options.file, status)) {
-    return fail_locally(options, io, options.file + " already exists; use --force to replace it");
-  }
+  if (Failure failed = check_snapshot_output(options.file, options.force, io))
+    return fail_locally(options, io, *failed);
   const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return fail_locally(options, io, key.status().message());
   Download download(io, options.file, *key);
@@ -214,12 +181,13 @@ int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
 int run_snapshot_status(const Options& options, client::Client&, Io& io) {
   const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return fail_locally(options, io, key.status().message());
-  if (const auto source = etcd::find_file(options.file))
-    return show_etcd_file(options, *source, io);
+  Result<SnapshotInput> source = SnapshotInput::open(options.file, io);
+  if (!source) return fail_locally(options, io, source.status().message());
+  if (source->is_etcd()) return show_etcd_file(options, *source, io);
   SnapshotFileReader reader;
   Progress progress(io, "snapshot status");
-  if (Failure failed = read_file(options.file, *key, &progress, &reader)) {
-    return fail_locally(options, io, *failed);
+  if (Status s = source->read(*key, &progress, &reader); !s.ok()) {
+    return fail_locally(options, io, s.message());
   }
   if (Status s = reader.check_feature_level(); !s.ok()) {  // intact, but not for this version
     io.err << "kvstore-client: " << escape(options.file)
@@ -255,13 +223,14 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
   }
   const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return fail_locally(options, io, key.status().message());
-  if (const auto source = etcd::find_file(options.file))
-    return restore_etcd_file(options, *source, *key, io);
+  Result<SnapshotInput> source = SnapshotInput::open(options.file, io, /*is_read_twice=*/true);
+  if (!source) return fail_locally(options, io, source.status().message());
+  if (source->is_etcd()) return restore_etcd_file(options, *source, *key, io);
   Progress progress(io, "snapshot restore");
   // Verify the whole file before copying it, so that an invalid file changes nothing.
   SnapshotFileReader first;
-  if (Failure failed = read_file(options.file, *key, &progress, &first)) {
-    return fail_locally(options, io, *failed);
+  if (Status s = source->read(*key, &progress, &first); !s.ok()) {
+    return fail_locally(options, io, s.message());
   }
   if (Status s = first.check_feature_level(); !s.ok()) {
     return fail_locally(options, io, options.file + ": " + s.message());
@@ -273,10 +242,10 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
   DurableOutput copy(path, path + ".tmp");
   if (Failure failed = copy.open()) return fail_locally(options, io, *failed);
   SnapshotFileReader reader;
-  const auto write = [&](std::string_view bytes) { return copy.write(bytes); };
-  Failure failed = read_file(options.file, *key, &progress, &reader, write);
-  if (!failed) failed = copy.commit(options.force);
-  if (failed) return fail_locally(options, io, *failed);
+  const auto write = [&](std::string_view bytes) { return output_status(copy.write(bytes)); };
+  if (Status s = source->read(*key, &progress, &reader, write); !s.ok())
+    return fail_locally(options, io, s.message());
+  if (Failure failed = copy.commit(options.force)) return fail_locally(options, io, *failed);
   if (options.format == Format::kJson) {
     Json document = document_of(reader);
     document["path"] = path;
@@ -289,6 +258,40 @@ int run_snapshot_restore(const Options& options, client::Client&, Io& io) {
     if (*key) io.out << "The copy is encrypted: set encryption.restore_key to its key.\n";
   }
   return kExitDone;
+}
+
+int run_snapshot_convert(const Options& options, client::Client&, Io& io) {
+  std::error_code ignored;
+  if (fs::equivalent(options.file, options.output, ignored))
+    return fail_locally(options, io, "FILE and OUTPUT are the same file: name another OUTPUT");
+  if (Failure failed = check_snapshot_output(options.output, options.force, io))
+    return fail_locally(options, io, *failed);
+  const Result<seal::KeyPtr> key = read_key_file(options);
+  const Status converted = key ? convert_to_etcd(options, *key, io) : key.status();
+  return converted.ok() ? kExitDone : fail_locally(options, io, converted.message());
+}
+
+void add_convert_options(CLI::App& convert, Options& options) {
+  convert.add_option("OUTPUT", options.output, "Output file; - writes to standard output")
+      ->required()
+      ->type_name("FILE");
+  convert.add_option("--to", "The format of OUTPUT")
+      ->required()
+      ->check(CLI::IsMember({"etcd"}))
+      ->type_name("NAME");
+  convert
+      .add_option("--root-password-file", options.auth.new_password_file,
+                  "Give root the password in this file, or - for standard input. Needed if auth is "
+                  "on and root's password was set in kvstore")
+      ->type_name("PATH");
+  convert.add_flag("--force", options.force, "Overwrite an existing file");
+  convert.callback([&options] {
+    require(!options.output.empty(), "OUTPUT is empty");
+    require(options.output != "-" || options.format != Format::kJson,
+            "--format json cannot be used when OUTPUT is standard output");
+    require(options.file != "-" || options.auth.new_password_file != "-",
+            "FILE and --root-password-file cannot both be standard input");
+  });
 }
 
 }  // namespace
@@ -317,7 +320,9 @@ void add_snapshot_commands(CLI::App& app, Options& options) {
             "--format json cannot be used when FILE is standard output");
   });
   const auto add_source = [&](CLI::App& command) {
-    add_file(command, "The snapshot file, or a snapshot, database or data directory of etcd");
+    add_file(command,
+             "The snapshot file, or a snapshot, database or data directory of etcd; may be a gzip "
+             "or zip file; - reads standard input");
     command.add_flag("--from-etcd", options.from_etcd,
                      "With --key-file: accept a file of etcd, although it is not encrypted");
   };
@@ -343,6 +348,10 @@ void add_snapshot_commands(CLI::App& app, Options& options) {
                 "writes after the snapshot")
       ->excludes(gap);
   add_restore_target(restore, options);
+  CLI::App& convert = add_command(snapshot, options, "convert", run_snapshot_convert,
+                                  "Convert a snapshot file for etcdutl snapshot restore (offline)");
+  add_source(convert);
+  add_convert_options(convert, options);
 }
 
 }  // namespace kvstore::cli

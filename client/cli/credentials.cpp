@@ -39,7 +39,7 @@ std::string without_final_cr(std::string text) {
 // Returns true for the commands that send no request.
 bool is_local(const std::string& command) {
   return command.starts_with("cert ") || command == "audit" || command == "snapshot status" ||
-         command == "snapshot restore" ||
+         command == "snapshot restore" || command == "snapshot convert" ||
          (command.starts_with("backup ") && command != "backup run");
 }
 

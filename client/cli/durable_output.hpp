@@ -5,6 +5,8 @@
 #include <string>
 #include <string_view>
 
+#include "base/status.hpp"
+
 namespace kvstore::cli {
 
 // Writes to a temporary file, which commit() syncs and renames into place.  If the object is
@@ -29,6 +31,11 @@ class DurableOutput {
   int fd_ = -1;
   bool committed_ = false;
 };
+
+// Returns an error of DurableOutput as IO.
+inline Status output_status(const std::optional<std::string>& failure) {
+  return failure ? Status(Code::kIo, *failure) : Status();
+}
 
 // Makes the entries of a directory durable.
 std::optional<std::string> sync_directory(const std::string& directory);

@@ -12,17 +12,15 @@
 #include "wire/snapshot_file.hpp"
 
 namespace kvstore::cli {
-namespace {
 
-// Also prints the warnings about the file.
-Result<etcd::State> load_etcd_file(const Options& options, const std::string& source, Io& io) {
+Result<etcd::State> load_etcd_file(const Options& options, const SnapshotInput& source, Io& io) {
   // A key authenticates a backup, so a file that has replaced it must not be accepted.
   if (!options.key_file.empty() && !options.from_etcd) {
     return invalid(
         "this file of etcd is not encrypted, so --key-file cannot authenticate it: "
         "pass --from-etcd to accept it");
   }
-  Result<etcd::File> file = etcd::File::open(source);
+  Result<etcd::File> file = source.open_etcd();
   if (!file) return file.status();
   Progress progress(io, options.title());
   progress.set_total(0, "steps");
@@ -42,6 +40,8 @@ Result<etcd::State> load_etcd_file(const Options& options, const std::string& so
   return state;
 }
 
+namespace {
+
 Json etcd_document(const etcd::State& state) {
   const etcd::Summary& summary = state.summary();
   return {{"source", state.file().is_snapshot() ? "etcd_snapshot" : "etcd_database"},
@@ -58,9 +58,9 @@ Json etcd_document(const etcd::State& state) {
 
 }  // namespace
 
-int show_etcd_file(const Options& options, const std::string& source, Io& io) {
+int show_etcd_file(const Options& options, const SnapshotInput& source, Io& io) {
   const Result<etcd::State> state = load_etcd_file(options, source, io);
-  if (!state) return fail_locally(options, io, source + ": " + state.status().message());
+  if (!state) return fail_locally(options, io, source.named(state.status()).message());
   if (options.format == Format::kJson) {
     print_json(etcd_document(*state), io.out);
     return kExitDone;
@@ -81,10 +81,10 @@ int show_etcd_file(const Options& options, const std::string& source, Io& io) {
   return kExitDone;
 }
 
-int restore_etcd_file(const Options& options, const std::string& source, const seal::KeyPtr& key,
+int restore_etcd_file(const Options& options, const SnapshotInput& source, const seal::KeyPtr& key,
                       Io& io) {
   Result<etcd::State> state = load_etcd_file(options, source, io);
-  if (!state) return fail_locally(options, io, source + ": " + state.status().message());
+  if (!state) return fail_locally(options, io, source.named(state.status()).message());
   const etcd::Summary& summary = state->summary();
   const std::filesystem::path dir = options.data_dir;
   const Result<uint64_t> revision =

@@ -58,6 +58,7 @@ constexpr const char* kExamples[] = {
     "snapshot save state.snapshot",
     "snapshot status state.snapshot",
     "snapshot restore state.snapshot --data-dir data/node1",
+    "snapshot convert --to etcd state.snapshot etcd.db",
     "backup run --to /srv/backups",
     "backup list --from /srv/backups",
     "backup prune --from /srv/backups --keep hours=48,daily=7 --dry-run",

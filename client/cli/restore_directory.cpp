@@ -23,10 +23,6 @@ namespace {
 
 constexpr size_t kReplayBufferBytes = 256 << 10;
 
-Status output_status(const std::optional<std::string>& failure) {
-  return failure ? Status(Code::kIo, *failure) : Status();
-}
-
 DurableOutput restore_output(const std::filesystem::path& dir, const char* name) {
   const std::string path = (dir / name).string();
   return {path, path + ".tmp"};

@@ -9,6 +9,7 @@
 #include <fmt/format.h>
 
 #include "etcd/message.hpp"
+#include "kv/auth/password_hash.hpp"
 #include "kv/auth/rules.hpp"
 #include "seal/cipher.hpp"
 #include "seal/sha256.hpp"
@@ -18,14 +19,7 @@ namespace {
 
 namespace auth = kv::auth;
 
-// Field numbers of authpb.User, UserAddOptions, Role and Permission.
-constexpr size_t kUserName = 1, kUserPassword = 2, kUserRoles = 3, kUserOptions = 4;
-constexpr size_t kNoPassword = 1;
-constexpr size_t kRoleName = 1, kRolePermissions = 2;
-constexpr size_t kPermissionType = 1, kPermissionKey = 2, kPermissionEnd = 3;
-
 constexpr uint8_t kAccessOfType[] = {auth::kRead, auth::kWrite, auth::kRead | auth::kWrite};
-constexpr size_t kBcryptBytes = 60;
 
 Status refuse(Bytes kind, Bytes name, const std::string& why) {
   return {Code::kUnsupported, fmt::format("{} '{}' {}: change or delete it in etcd", kind,
@@ -44,11 +38,9 @@ Status check_name(Bytes kind, Bytes name) {
                             auth::kNameBytesMax));
 }
 
-// The server's API has the same bound on the cost of a login.
+// Only a file that kvstore wrote has yescrypt hashes.
 bool is_supported_hash(Bytes hash) {
-  if (hash.size() != kBcryptBytes) return false;
-  const Bytes kind = hash.substr(0, 4), cost = hash.substr(4, 2);
-  return (kind == "$2a$" || kind == "$2b$" || kind == "$2y$") && cost >= "04" && cost <= "14";
+  return auth::is_supported_hash(hash) && (auth::is_bcrypt_hash(hash) || hash.starts_with("$y$"));
 }
 
 // Returns the form that api-grpc chooses, so that etcdctl can revoke the permission.  Returns

@@ -12,10 +12,6 @@
 namespace kvstore::etcd {
 namespace {
 
-constexpr uint32_t kBoltMagic = 0xED0CDAED;
-constexpr uint32_t kBoltFormat = 2;
-constexpr uint32_t kBranchPage = 1, kLeafPage = 2;
-constexpr uint64_t kPageHeaderBytes = 16, kElementBytes = 16, kBucketHeaderBytes = 16;
 constexpr uint64_t kMetaBytes = 64;
 constexpr uint64_t kPageBytesMin = 512;
 constexpr uint64_t kBoltKeyBytesMax = 32 << 10;
@@ -53,12 +49,6 @@ Result<Meta> read_meta(const Bolt& bolt, uint64_t offset) {
 }
 
 }  // namespace
-
-uint64_t fnv1a(Bytes bytes) {
-  uint64_t hash = 0xCBF29CE484222325;
-  for (const char c : bytes) hash = (hash ^ static_cast<uint8_t>(c)) * 0x100000001B3;
-  return hash;
-}
 
 // One traversal of a tree.  Neither pages nor entries may overlap, so the size of the file bounds
 // the work.
@@ -154,8 +144,14 @@ class Bolt::Walk {
 
 bool Bolt::has_magic(int fd) {
   std::string bytes;
-  return Bolt(fd).read({kPageHeaderBytes, sizeof kBoltMagic}, &bytes).ok() &&
-         Decoder(bytes).u32() == kBoltMagic;
+  return read_extent(fd, {0, kPageHeaderBytes + sizeof kBoltMagic}, &bytes).ok() &&
+         has_magic(bytes);
+}
+
+bool Bolt::has_magic(Bytes head) {
+  Decoder d(head);
+  d.raw(kPageHeaderBytes);
+  return d.u32() == kBoltMagic;
 }
 
 Result<Bolt> Bolt::open(int fd, uint64_t bytes) {
@@ -200,10 +196,10 @@ Result<std::string> Bolt::get(Bytes bucket, Bytes key) const {
   return value;
 }
 
-Status Bolt::read(Extent extent, std::string* out) const {
+Status read_extent(int fd, Extent extent, std::string* out) {
   out->resize(out->size() + extent.bytes);
   while (extent.bytes != 0) {
-    const ssize_t count = ::pread(fd_, out->data() + out->size() - extent.bytes, extent.bytes,
+    const ssize_t count = ::pread(fd, out->data() + out->size() - extent.bytes, extent.bytes,
                                   static_cast<off_t>(extent.offset));
     if (count < 0) return backup::file_error("cannot read the file");
     if (count == 0) return corrupt("the file is truncated");

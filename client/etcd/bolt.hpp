@@ -8,6 +8,7 @@
 #include "base/bytes.hpp"
 #include "base/function_ref.hpp"
 #include "base/status.hpp"
+#include "migration/etcd/format.hpp"
 
 namespace kvstore::etcd {
 
@@ -17,8 +18,8 @@ struct Extent {
   uint64_t bytes = 0;
 };
 
-// FNV-1a with 64 bits, the checksum of a meta page.
-uint64_t fnv1a(Bytes bytes);
+// Appends these bytes of a regular file to `out`.  CORRUPT if the file ends before them.
+Status read_extent(int fd, Extent extent, std::string* out);
 
 // The buckets of the newest transaction.  Errors: CORRUPT, UNSUPPORTED and IO.
 class Bolt {
@@ -35,6 +36,8 @@ class Bolt {
   using Visit = FunctionRef<Status(const Entry&)>;
 
   static bool has_magic(int fd);
+  // The same for the first bytes of a file.
+  static bool has_magic(Bytes head);
   // Borrows `fd`.  The pages are its first `bytes` bytes.
   static Result<Bolt> open(int fd, uint64_t bytes);
 
@@ -44,7 +47,7 @@ class Bolt {
   // Returns an empty string for a missing key.  Scans the whole bucket.
   Result<std::string> get(Bytes bucket, Bytes key) const;
   // Appends these bytes of the file to `out`.
-  Status read(Extent extent, std::string* out) const;
+  Status read(Extent extent, std::string* out) const { return read_extent(fd_, extent, out); }
 
  private:
   class Walk;

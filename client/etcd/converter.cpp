@@ -15,11 +15,6 @@
 namespace kvstore::etcd {
 namespace {
 
-// Field numbers of mvccpb.KeyValue and leasepb.Lease.
-constexpr size_t kKey = 1, kCreateRevision = 2, kModRevision = 3, kVersion = 4, kValue = 5,
-                 kLease = 6;
-constexpr size_t kLeaseId = 1, kLeaseTtl = 2;
-
 constexpr size_t kPositionBytes = 17;
 constexpr size_t kKeyBytesShown = 64;
 
@@ -69,6 +64,7 @@ class Converter {
   Result<Summary> run() {
     const Bolt& bolt = file_.bolt();
     Status status = read_compaction();
+    if (status.ok()) status = read_revision(kExportedRevisionKey, &exported_revision_);
     if (status.ok()) status = read_applied_index();
     if (status.ok()) status = add_auth();
     if (status.ok()) status = bolt.scan("lease", [this](const auto& e) { return add_lease(e); });
@@ -84,14 +80,19 @@ class Converter {
   Status step() { return on_progress_ ? on_progress_(++steps_) : Status(); }
   Status add_system(Bytes key, Bytes value) { return tables_[kv::kTableSystem].add({key, value}); }
 
+  // Raises `revision` to the one that this key of "meta" has, if any.
+  Status read_revision(Bytes name, uint64_t* revision) const {
+    const Result<std::string> value = file_.bolt().get("meta", name);
+    if (!value || value->empty()) return value.status();
+    const Result<kv::ChangePosition> at = parse_position(*value);
+    if (at) *revision = std::max(*revision, at->revision);
+    return at.status();
+  }
+
   // An unfinished compaction has already removed an unknown part of its events.
   Status read_compaction() {
     for (const Bytes name : {"finishedCompactRev", "scheduledCompactRev"}) {
-      const Result<std::string> value = file_.bolt().get("meta", name);
-      if (value && value->empty()) continue;
-      const Result<kv::ChangePosition> at = value ? parse_position(*value) : value.status();
-      if (!at) return at.status();
-      summary_.compacted_revision = std::max(summary_.compacted_revision, at->revision);
+      if (Status s = read_revision(name, &summary_.compacted_revision); !s.ok()) return s;
     }
     // The newest event may have been a tombstone, which a compaction removes.
     summary_.revision = std::max(summary_.revision, summary_.compacted_revision);
@@ -148,11 +149,12 @@ class Converter {
     const bool is_tombstone = entry.key.size() == kPositionBytes + 1 && entry.key.back() == 't';
     const auto at = parse_position(is_tombstone ? entry.key.substr(0, kPositionBytes) : entry.key);
     if (!at) return at.status();
-    if (at->revision > summary_.revision + 1)
+    if (at->revision > std::max(summary_.revision + 1, exported_revision_))
       return corrupt(fmt::format("revision {} is missing from the history", summary_.revision + 1));
     summary_.revision = std::max(summary_.revision, at->revision);
-    // 'etcdutl snapshot restore --bump-revision' writes an empty record.
-    if (entry.value.empty() && is_compacted(at->revision)) return Status();
+    // 'etcdutl snapshot restore --bump-revision' writes an empty record, and so does kvstore.
+    if (entry.value.empty() && (is_compacted(at->revision) || at->revision == exported_revision_))
+      return Status();
     const Message fields = parse_message(entry.value).value_or(Message());
     const Bytes key = fields.strings[kKey], value = fields.strings[kValue];
     const uint64_t created = fields.numbers[kCreateRevision], version = fields.numbers[kVersion];
@@ -289,7 +291,7 @@ class Converter {
   Tables& tables_;
   const OnProgress& on_progress_;
   Summary summary_;
-  uint64_t history_bytes_ = 0, steps_ = 0;
+  uint64_t history_bytes_ = 0, steps_ = 0, exported_revision_ = 0;
   std::vector<uint64_t> leases_;  // ascending
   Sorter events_;
   kv::ChangePosition sorted_until_;

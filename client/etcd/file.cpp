@@ -2,36 +2,32 @@
 
 #include <cerrno>
 #include <filesystem>
-#include <memory>
 
 #include <fcntl.h>
-#include <openssl/evp.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+
+#include "etcd/digest.hpp"
 
 namespace kvstore::etcd {
 namespace {
 
 // A snapshot is a database followed by its SHA-256.  Only its size reveals that.
-constexpr uint64_t kSectorBytes = 512, kDigestBytes = 32;
+constexpr uint64_t kSectorBytes = 512;
 constexpr size_t kVersionBytesShown = 32;
 
 Status check_digest(int fd, uint64_t data_bytes) {
-  const std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)> hash(EVP_MD_CTX_new(),
-                                                                     EVP_MD_CTX_free);
-  KVS_ASSERT(hash && EVP_DigestInit(hash.get(), EVP_sha256()) == 1);
+  Digest digest;
   std::string stored;
   Status read = backup::read_all(fd, "cannot read the file", [&](Bytes piece) {
     const Bytes data = piece.substr(0, data_bytes);
     data_bytes -= data.size();
-    KVS_ASSERT(EVP_DigestUpdate(hash.get(), data.data(), data.size()) == 1);
+    digest.add(data);
     stored += piece.substr(data.size(), kDigestBytes - stored.size());
     return Status();
   });
   if (!read.ok()) return read;
-  unsigned char digest[kDigestBytes];
-  KVS_ASSERT(EVP_DigestFinal(hash.get(), digest, nullptr) == 1);
-  if (stored == as_bytes(digest, sizeof digest)) return Status();
+  if (stored == digest.finish()) return Status();
   return corrupt("the snapshot is damaged: wrong SHA-256");
 }
 
@@ -63,12 +59,6 @@ std::optional<std::string> find_file(const std::string& path) {
   if (!std::filesystem::is_regular_file(path, ignored)) return std::nullopt;
   const backup::Descriptor fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   return Bolt::has_magic(fd.get()) ? std::optional(path) : std::nullopt;
-}
-
-Result<File> File::open(const std::string& path) {
-  const backup::Descriptor fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  if (fd.get() < 0) return backup::file_error("cannot open the file");
-  return open(fd.get());
 }
 
 Result<File> File::open(int fd) {

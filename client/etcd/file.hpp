@@ -21,9 +21,7 @@ std::optional<std::string> find_file(const std::string& path);
 class File {
  public:
   // Checks the meta pages, the storage version and a snapshot's SHA-256.  BUSY if etcd is using
-  // the file.
-  static Result<File> open(const std::string& path);
-  // The same for a regular file that is already open.  Duplicates `fd`.
+  // the file.  Duplicates `fd`, which must be a regular file.
   static Result<File> open(int fd);
 
   // False for a member's database, which has no checksum of its data.

@@ -4,34 +4,14 @@
 
 namespace kvstore::etcd {
 
-void Sorter::Closer::operator()(sqlite3* database) const {
-  sqlite3_close_v2(database);
-}
-
-void Sorter::Closer::operator()(sqlite3_stmt* statement) const {
-  sqlite3_finalize(statement);
-}
-
 bool Sorter::open() {
   // Without an index, ORDER BY is a merge sort, which reads and writes sequentially.
-  constexpr const char* kSetup =
-      "PRAGMA temp_store = FILE; PRAGMA journal_mode = OFF; BEGIN;"
-      "CREATE TABLE pairs (key, head, tail_offset, tail_bytes)";
-  sqlite3* database = nullptr;
-  const int opened =
-      sqlite3_open_v2("", &database, SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, nullptr);
-  database_.reset(database);
-  if (opened != SQLITE_OK || sqlite3_exec(database, kSetup, nullptr, nullptr, nullptr) != SQLITE_OK)
+  if (!sqlite::open_temporary("CREATE TABLE pairs (key, head, tail_offset, tail_bytes)",
+                              &database_))
     return false;
-  insert_ = prepare("INSERT INTO pairs VALUES (?, ?, ?, ?)");
-  select_ = prepare("SELECT * FROM pairs ORDER BY key");
+  insert_ = sqlite::prepare(database_, "INSERT INTO pairs VALUES (?, ?, ?, ?)");
+  select_ = sqlite::prepare(database_, "SELECT * FROM pairs ORDER BY key");
   return insert_ && select_;
-}
-
-Sorter::Statement Sorter::prepare(const char* sql) {
-  sqlite3_stmt* statement = nullptr;
-  sqlite3_prepare_v2(database_.get(), sql, -1, &statement, nullptr);
-  return Statement(statement);
 }
 
 Status Sorter::error() const {
@@ -55,14 +35,10 @@ Result<bool> Sorter::next(Row* row) {
   const int stepped = database_ ? sqlite3_step(select) : SQLITE_DONE;
   if (stepped == SQLITE_DONE) return false;
   if (stepped != SQLITE_ROW) return error();
-  const auto blob = [&](int column) {
-    const auto* data = static_cast<const uint8_t*>(sqlite3_column_blob(select, column));
-    return as_bytes(data, static_cast<size_t>(sqlite3_column_bytes(select, column)));
-  };
   const auto number = [&](int column) {
     return static_cast<uint64_t>(sqlite3_column_int64(select, column));
   };
-  *row = {blob(0), blob(1), {number(2), number(3)}};
+  *row = {sqlite::blob(select, 0), sqlite::blob(select, 1), {number(2), number(3)}};
   return true;
 }
 

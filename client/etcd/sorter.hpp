@@ -1,12 +1,8 @@
 // Sorts more rows than fit in memory.
 #pragma once
 
-#include <memory>
-
 #include "etcd/bolt.hpp"
-
-struct sqlite3;
-struct sqlite3_stmt;
+#include "etcd/sqlite.hpp"
 
 namespace kvstore::etcd {
 
@@ -28,18 +24,11 @@ class Sorter {
   void rewind();
 
  private:
-  struct Closer {
-    void operator()(sqlite3* database) const;
-    void operator()(sqlite3_stmt* statement) const;
-  };
-  using Statement = std::unique_ptr<sqlite3_stmt, Closer>;
-
   bool open();
-  Statement prepare(const char* sql);
   Status error() const;
 
-  std::unique_ptr<sqlite3, Closer> database_;  // null until the first row
-  Statement insert_, select_;
+  sqlite::Database database_;  // null until the first row
+  sqlite::Statement insert_, select_;
 };
 
 }  // namespace kvstore::etcd

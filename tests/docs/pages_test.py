@@ -21,6 +21,10 @@ def test_datacenters():
     run_page("docs/datacenters.md")
 
 
+def test_back_to_etcd():
+    run_page("docs/back-to-etcd.md")
+
+
 def test_from_etcd():
     run_page("docs/from-etcd.md")
 

@@ -4,7 +4,9 @@
 #include <fmt/format.h>
 
 #include "kv/auth/rules.hpp"
+#include "kv/records/system_records.hpp"
 #include "kv/watch/change_reader.hpp"
+#include "migration/etcd/export.hpp"
 #include "seal/sha256.hpp"
 #include "support/etcd_file.hpp"
 
@@ -201,6 +203,56 @@ TEST_CASE("damaged pages are refused") {
   std::string deep = EtcdFile::meta(0, 40) + EtcdFile::meta(1, 40);
   for (size_t page = 2; page < 40; ++page) deep += EtcdFile::branch(page, page + 1);
   check_refused(deep, Code::kCorrupt, "too deep");
+}
+
+Result<std::string> exported(kv::View& view, etcd::ExportOptions options = {}) {
+  etcd::Export database(&view, std::move(options));
+  const Result<etcd::ExportReport> report = database.prepare();
+  if (!report) return report.status();
+  std::string file;
+  while (database.next(&file).value()) {
+  }
+  CHECK(file.size() == report->bytes);
+  return file;
+}
+
+TEST_CASE("an export does not depend on the memory for sorting, and can be stopped") {
+  EtcdFile file;
+  for (uint64_t at = 2; at < 100; ++at)
+    file.put({at, 0}, std::to_string(at * 37 % 101) + std::string(at % 7 * 30, 'k'), at, 1);
+  file.schedule_compaction(90);
+  MemoryView view = convert(file);
+  const std::string whole = exported(view).value();
+  MemoryView again = convert_etcd_file(whole).value();
+  CHECK(items_at(again, 90) == items_at(view, 90));
+  for (const uint64_t bytes : {1U, 300U, 2000U})
+    CHECK((exported(view, {.sort_bytes_max = bytes}).value() == whole));
+  int steps = 0;
+  const auto stop = [&] { return ++steps == 50 ? Status(Code::kCancelled) : Status(); };
+  CHECK(exported(view, {.on_step = stop}).status().code() == Code::kCancelled);
+  CHECK(steps == 50);
+}
+
+TEST_CASE("an export keeps every leaf when a branch fills up") {
+  EtcdFile file;
+  for (uint64_t at = 2; at < 124; ++at) {
+    file.put({at, 0}, std::to_string(at), at, 1, std::string(31 << 10, 'v'));
+    if (at < 118) continue;
+    MemoryView view = convert(file), again = convert_etcd_file(exported(view).value()).value();
+    CHECK(items_at(again, 0) == items_at(view, 0));
+  }
+}
+
+TEST_CASE("an export refuses a value that is too large for etcd") {
+  const auto data = std::make_shared<MemoryData>();
+  data->tables[kv::kTableUser]["huge"] =
+      kv::encode_record({2, 2, 1, 0, etcd::KeyBucket::kValueBytesMax + 1, /*upload_id=*/1, {}});
+  data->tables[kv::kTableSystem][std::string(kv::kMachineKey)] =
+      kv::encode_machine({.revision = 2, .compacted_revision = 2});
+  MemoryView view(data);
+  const Status status = exported(view).status();
+  CHECK(status.code() == Code::kUnsupported);
+  CHECK(status.message().c_str() == doctest::Contains("huge"));
 }
 
 }  // namespace

@@ -1,0 +1,147 @@
+#include "snapshot_input.hpp"
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+
+#include <fcntl.h>
+#include <fmt/format.h>
+
+#include "etcd/archive.hpp"
+#include "seal/sealed_file.hpp"
+
+namespace kvstore::cli {
+namespace {
+
+// Both the plain and the encrypted files of kvstore begin with these letters.
+bool may_be_snapshot(Bytes head) {
+  return head.starts_with("KVS") || etcd::Bolt::has_magic(head);
+}
+
+Result<std::string> read_archived_head(int fd, const etcd::ArchivedFile& file) {
+  std::string head;
+  const Status read = etcd::extract(fd, file, [&](Bytes piece) {
+    head += piece.substr(0, etcd::kHeadBytes - head.size());
+    return head.size() < etcd::kHeadBytes ? Status() : Status(Code::kEnd);
+  });
+  if (!read.ok() && read.code() != Code::kEnd) return read;
+  return head;
+}
+
+Status read_up_to(size_t bytes, std::istream& in, std::string* out) {
+  out->resize(bytes);
+  in.read(out->data(), static_cast<std::streamsize>(bytes));
+  out->resize(static_cast<size_t>(in.gcount()));
+  return in.bad() ? backup::file_error("cannot read the file") : Status();
+}
+
+}  // namespace
+
+Result<SnapshotInput> SnapshotInput::open(const std::string& path, Io& io, bool is_read_twice) {
+  SnapshotInput input;
+  if (Status s = input.open_source(path, io); !s.ok()) return s;
+  const bool is_plain = may_be_snapshot(input.head_);
+  const Bytes format = is_plain ? "" : etcd::archive_format(input.head_);
+  const bool is_packed = format == "gzip" || format == "zip";
+  Status status;
+  if (!is_packed && !format.empty()) {
+    status = {Code::kUnsupported,
+              fmt::format("it is packed with {}, and only gzip and zip are supported: unpack it "
+                          "first, or through a pipe with - as FILE",
+                          format)};
+  } else if (input.stream_ && (is_packed || input.is_etcd() || (is_plain && is_read_twice))) {
+    status = input.copy_from([&](backup::ByteSink sink) { return input.read_stream(sink); });
+  }
+  if (status.ok() && is_packed) status = input.unpack(format);
+  if (!status.ok()) return input.named(status);
+  return input;
+}
+
+Status SnapshotInput::named(const Status& status) const {
+  return status.ok() ? status : Status(status.code(), name_ + ": " + status.message());
+}
+
+Status SnapshotInput::open_source(const std::string& path, Io& io) {
+  std::error_code ignored;
+  name_ = path == "-" ? "standard input" : etcd::find_file(path).value_or(path);
+  if (path == "-") {
+    if (io.in_is_terminal)
+      return invalid("standard input is a terminal: redirect it, or name a file");
+    stream_ = std::make_unique<std::istream>(io.in.rdbuf());
+  } else if (std::filesystem::is_directory(name_, ignored)) {
+    return named(invalid("is a directory"));
+  } else if (std::filesystem::is_regular_file(name_, ignored)) {
+    file_ = backup::Descriptor(::open(name_.c_str(), O_RDONLY | O_CLOEXEC));
+    if (file_.get() < 0) return backup::file_error(name_);
+    bytes_ = std::filesystem::file_size(name_, ignored);
+    return named(
+        etcd::read_extent(fd(), {0, std::min<uint64_t>(bytes_, etcd::kHeadBytes)}, &head_));
+  } else {
+    stream_ = std::make_unique<std::ifstream>(name_, std::ios::binary);
+    if (!*stream_) return backup::file_error(name_);
+  }
+  return named(read_up_to(etcd::kHeadBytes, *stream_, &head_));
+}
+
+Status SnapshotInput::read_stream(backup::ByteSink sink) {
+  for (std::string piece = head_; !piece.empty();) {
+    if (Status s = sink(piece); !s.ok()) return s;
+    if (Status s = read_up_to(backup::kPieceBytes, *stream_, &piece); !s.ok()) return s;
+  }
+  return Status();
+}
+
+// Replaces the content with the bytes that `source` delivers.
+Status SnapshotInput::copy_from(FunctionRef<Status(backup::ByteSink)> source) {
+  Result<backup::ScratchFile> copy = backup::ScratchFile::create();
+  if (!copy) return copy.status();
+  if (Status s = source([&](Bytes piece) { return copy->append(piece); }); !s.ok()) return s;
+  bytes_ = copy->bytes();
+  copy_ = std::move(*copy);
+  stream_.reset();
+  return Status();
+}
+
+// RKE puts the state of its cluster next to the snapshot, so the content selects the file.
+Status SnapshotInput::unpack(Bytes format) {
+  using Files = std::vector<etcd::ArchivedFile>;
+  const Result<Files> files =
+      format == "zip" ? etcd::list_zip(fd(), bytes_) : Files{{.data = {0, bytes_}}};
+  if (!files) return files.status();
+  Files snapshots;
+  std::string problem = "no snapshot of kvstore or etcd";
+  for (const etcd::ArchivedFile& file : *files) {
+    const Result<std::string> head = read_archived_head(fd(), file);
+    if (!head) return head.status();
+    if (may_be_snapshot(*head)) {
+      snapshots.push_back(file);
+      head_ = *head;
+    } else if (const Bytes inner = etcd::archive_format(*head); !inner.empty()) {
+      problem = fmt::format("a file that is packed with {}: unpack it first", inner);
+    }
+  }
+  if (snapshots.size() > 1) problem = "several snapshots: unpack the one that you want";
+  if (snapshots.size() != 1)
+    return invalid(fmt::format("the {} file contains {}", format, problem));
+  return copy_from([&](backup::ByteSink sink) { return etcd::extract(fd(), snapshots[0], sink); });
+}
+
+Status SnapshotInput::read(const seal::KeyPtr& key, Progress* progress,
+                           wire::SnapshotFileReader* reader,
+                           const std::function<Status(Bytes)>& sink) {
+  progress->set_total(bytes_, "bytes");
+  seal::FileReader decrypter(key, "--key-file");
+  const auto feed = [&](Bytes plaintext) { return reader->feed(plaintext); };
+  uint64_t done = 0;
+  const auto take = [&](Bytes piece) {
+    progress->update(done += piece.size());
+    const Status fed = named(decrypter.feed(piece, feed));
+    return fed.ok() && sink ? sink(piece) : fed;
+  };
+  Status status = stream_ ? read_stream(take) : backup::read_all(fd(), name_, take);
+  progress->finish();
+  if (status.ok()) status = named(decrypter.finish(feed));
+  return status.ok() ? named(reader->finish()) : status;
+}
+
+}  // namespace kvstore::cli

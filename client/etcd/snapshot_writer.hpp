@@ -1,0 +1,15 @@
+// What a snapshot for etcd needs besides the converter, which uses no cryptography.
+#pragma once
+
+#include "backup/scratch_file.hpp"
+#include "migration/etcd/export.hpp"
+
+namespace kvstore::etcd {
+
+// Returns a bcrypt hash with etcd's default cost.  INVALID for a password that bcrypt would cut.
+Result<std::string> hash_password(const std::string& password);
+
+// Delivers a prepared export and its SHA-256.  Returns the number of bytes.
+Result<uint64_t> write_snapshot(Export* database, backup::ByteSink sink);
+
+}  // namespace kvstore::etcd
