@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include <kvstore/sdk/site.hpp>
+
 #include "service.hpp"
 
 namespace kvstore::http {
@@ -146,6 +148,9 @@ void Exchange::send(Response response) {
   if (response.status >= 400) admission_.permit.release();
   status_ = response.status;
   error_code_ = response.error_code;
+  const std::string site =
+      sdk::site_of(service_.engine.table(), request_.keyspace, error_code_ == "wrong_cluster");
+  if (!site.empty()) response.set_header("X-Kvstore-Site", site);
   service_.send(admission_, std::move(response), &session_);
   if (is_watch_) count();  // its duration says nothing about the server
 }

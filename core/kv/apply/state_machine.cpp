@@ -543,6 +543,10 @@ void StateMachine::publish() {
   progress_.revision = machine.revision;
   progress_.activity = impl_->batch.activity();
   progress_.alarms = impl_->alarms;
+  if (mirror()->version != 0) {
+    role_.store(mirror());
+    has_role_.store(true);
+  }
   compacted_revision_.store(progress_.compacted_revision, std::memory_order_release);
   oldest_watchable_.store(machine.oldest_watchable(), std::memory_order_release);
   feature_level_.store(progress_.feature_level, std::memory_order_release);

@@ -79,6 +79,10 @@ class StateMachine {
   uint64_t oldest_watchable() const { return oldest_watchable_.load(std::memory_order_acquire); }
   // The feature level of the cluster; never decreases.
   uint32_t feature_level() const { return feature_level_.load(std::memory_order_acquire); }
+  // mirror(), or null if the store has never had another role.  Published before the applied index.
+  std::shared_ptr<const MirrorState> role() const {
+    return has_role_.load() ? role_.load() : nullptr;
+  }
 
   // The access rules; never null.  A change is published before anything that follows it in the log
   // is written, and so before the applied index and the revision.
@@ -106,6 +110,8 @@ class StateMachine {
   std::atomic<uint32_t> feature_level_{kFeatureLevelMin};
   SharedValue<auth::Rules> rules_;
   std::atomic<uint64_t> rules_revision_{0};
+  SharedValue<MirrorState> role_;
+  std::atomic<bool> has_role_{false};
   std::atomic<bool> replacing_{false};
 };
 

@@ -1,5 +1,7 @@
 #include "kv/mirror/state.hpp"
 
+#include <algorithm>
+
 #include <fmt/format.h>
 
 #include "kv/records/system_records.hpp"
@@ -11,6 +13,14 @@ constexpr uint8_t kMirrorStateFormat = 1;
 constexpr uint8_t kLineageFormat = 1;
 // A mirror reports every second.
 constexpr uint64_t kReportIsCurrentMs = 2'000;
+// These two bound a header field.
+constexpr size_t kSiteIdsMax = 32, kSiteIdBytesMax = 64;
+
+// A step may name its peer with any bytes.
+bool fits_header(Bytes id) {
+  return !id.empty() && id.size() <= kSiteIdBytesMax &&
+         std::ranges::all_of(id, [](char c) { return c > ' ' && c <= '~'; });
+}
 
 // The peer and the epoch identify the newest timeline of the peer.
 Lineage derive_peer_lineage(const MirrorState& state) {
@@ -64,6 +74,21 @@ Status MirrorState::check_writable() const {
                       follows() ? "a read-only standby" : "no longer the primary",
                       peer.upstream.empty() ? "at" : "upstream of", peer.address),
           Reason::kStandby};
+}
+
+Strings MirrorState::predecessors() const {
+  return promotion == Promotion::kSwitch ? Strings{peer.id} : Strings();
+}
+
+std::string MirrorState::site_text(bool with_predecessors) const {
+  if (!is_primary() && (role == MirrorRole::kFenced || !peer.prefixes.empty()))
+    return fmt::format("separate {} -", epoch);
+  std::string text = (is_primary() ? "primary " : "standby ") + std::to_string(epoch);
+  Strings ids = with_predecessors && is_primary() ? predecessors() : Strings();
+  if (follows()) ids = {peer.upstream.empty() ? peer.id : peer.upstream.back()};
+  ids.resize(std::min(ids.size(), kSiteIdsMax));
+  for (const std::string& id : ids) text.append(" ").append(fits_header(id) ? id : "-");
+  return text;
 }
 
 std::string encode_mirror_state(const MirrorState& state) {

@@ -119,6 +119,11 @@ struct MirrorState {
   uint64_t lag_ms(uint64_t unix_time_ms) const;
   // Returns the error for a client's write, or OK for a primary.
   Status check_writable() const;
+  // Returns the cluster ids of the former primaries whose history this primary continues through
+  // planned switches alone: that of `epoch` - 1, that of `epoch` - 2, and so on.
+  Strings predecessors() const;
+  // Returns the value of X-Kvstore-Site; see docs/http-api.md.
+  std::string site_text(bool with_predecessors) const;
 
   static void fields(auto& self, const auto& visit) {
     visit("role", self.role);

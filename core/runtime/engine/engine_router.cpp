@@ -4,6 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "kv/mirror/state.hpp"
 #include "node/json_bytes.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
@@ -42,6 +43,17 @@ Result<std::string> EngineRouter::describe(Bytes keyspace) {
     out["hosts"].push_back(std::move(host));
   }
   return text_of(out);
+}
+
+std::string EngineRouter::site_of(Bytes keyspace, bool is_foreign) {
+  const auto site_in = [is_foreign](const Engine& engine) -> std::string {
+    if (const auto role = engine.parts().machine->role()) return role->site_text(is_foreign);
+    return is_foreign ? kv::MirrorState().site_text(true) : "";
+  };
+  if (keyspace == kDefaultKeyspace)
+    return default_.engine().is_host_only() ? "" : site_in(default_.engine());
+  const Result<std::shared_ptr<HostedReplica>> replica = replicas_->serving(keyspace, 0);
+  return replica ? site_in(*(*replica)->replica().engine()) : "";
 }
 
 template <auto kFunction, typename... Args>
@@ -98,6 +110,7 @@ EngineRouter::EngineRouter(const ApiUse& use, size_t api, const ReplicaSet* repl
   };
   // The limits are the same in all keyspaces.
   table_.get_extension = [](void* ctx, const char* id) noexcept -> const void* {
+    if (id != nullptr && Bytes(id) == sdk::SiteTable::kId) return &of(ctx).site_;
     if (id != nullptr && Bytes(id) == KVS_MEMBERSHIP_ID) return &of(ctx).membership_;
     if (id != nullptr && Bytes(id) == KVS_KEYSPACES_ID) return &of(ctx).keyspaces_;
     const kvs_engine* table = of(ctx).default_.table();
@@ -105,6 +118,13 @@ EngineRouter::EngineRouter(const ApiUse& use, size_t api, const ReplicaSet* repl
   };
   membership_ = {sizeof membership_, 0, this,
                  [](void* ctx) noexcept { return uint32_t{of(ctx).removed_->load()}; }};
+  site_.ctx = this;
+  site_.describe = [](void* ctx, const kvs_slice* name, bool is_foreign, kvs_slice_sink sink,
+                      void* sctx) noexcept {
+    const std::string site = of(ctx).site_of(plugin::to_bytes(*name), is_foreign);
+    const kvs_slice text = plugin::to_slice(site);
+    if (!site.empty()) sink(sctx, &text);
+  };
   keyspaces_.struct_size = sizeof keyspaces_;
   keyspaces_.ctx = this;
   keyspaces_.own = plugin::to_slice(keyspace_);

@@ -11,6 +11,7 @@
 
 #include <kvstore/abi/keyspaces.h>
 #include <kvstore/abi/membership.h>
+#include <kvstore/sdk/site.hpp>
 
 #include "runtime/engine/engine.hpp"
 
@@ -35,6 +36,7 @@ class EngineRouter {
   static EngineRouter& of(void* ctx) { return *static_cast<EngineRouter*>(ctx); }
   Bytes keyspace_of(const kvs_call* call) const;
   Result<std::string> describe(Bytes keyspace);
+  std::string site_of(Bytes keyspace, bool is_foreign);
   // Calls the function in the keyspace of the call.
   template <auto kFunction, typename... Args>
   static kvs_status route(void* ctx, const kvs_call* call, Args... args) noexcept;
@@ -50,6 +52,7 @@ class EngineRouter {
   kvs_engine table_;
   kvs_membership membership_{};
   kvs_keyspaces keyspaces_{};
+  sdk::SiteTable site_{};
 };
 
 }  // namespace kvstore::node::runtime

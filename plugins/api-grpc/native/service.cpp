@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/site.hpp>
 #include <kvstore/sdk/text/duration.hpp>
 
 #include "services.hpp"
@@ -16,11 +17,14 @@ struct BoundMethod {
   bool streams_requests;
 };
 
-v1::ResponseHeader* complete_header(const Call& call, Message* response) {
+v1::ResponseHeader* complete_header(const Call& call, Message* response, bool is_foreign = false) {
   v1::ResponseHeader* header = header_of(response);
   header->set_cluster_id(call.node().cluster_uuid);
   header->set_node_id(call.context().node_name);
   header->set_term(call.keyspace().term);
+  const Context& context = call.context();
+  std::string site = sdk::site_of(context.engine.table(), context.keyspaces.own(), is_foreign);
+  if (!site.empty()) header->set_site(std::move(site));
   return header;
 }
 
@@ -73,7 +77,7 @@ Task<> serve_method(Call& call, const BoundMethod& method) {
   const std::unique_ptr<Message> request(method.request_type->New());
   const std::unique_ptr<Message> response(method.response_type->New());
   const auto fail = [&call](v1::Error error) {
-    v1::ResponseHeader* header = complete_header(call, &error);
+    v1::ResponseHeader* header = complete_header(call, &error, error.code() == "wrong_cluster");
     if (header->revision() == 0) header->set_revision(call.node().revision);
     if (error.http_status() == 401) {  // a client without a user learns nothing about the cluster
       header->clear_revision();

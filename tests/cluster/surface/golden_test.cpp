@@ -52,7 +52,8 @@ bool is_recorded(const std::string& header) {
                                              "Keep-Alive",
                                              "Transfer-Encoding",
                                              "X-Content-Type-Options",
-                                             "X-Kvstore-Cluster"};
+                                             "X-Kvstore-Cluster",
+                                             "X-Kvstore-Site"};
   return kNot.count(header) == 0;
 }
 
