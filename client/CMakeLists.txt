@@ -10,7 +10,8 @@ add_library(kvstore_client STATIC
   lib/client_txn.cpp lib/codec.cpp lib/endpoint.cpp lib/http.cpp lib/item_lines.cpp lib/request_id.cpp lib/percent.cpp
   lib/txn_codec.cpp lib/watcher.cpp lib/client_auth.cpp lib/connection.cpp lib/credentials.cpp lib/tls.cpp
   lib/tls_socket.cpp lib/client_keyspaces.cpp lib/nearest.cpp lib/client_lock.cpp lib/client_update.cpp
-  lib/caller_responses.cpp lib/client_leases.cpp lib/held_lease.cpp lib/pending_attempts.cpp lib/view.cpp)
+  lib/caller_responses.cpp lib/client_leases.cpp lib/held_lease.cpp lib/pending_attempts.cpp lib/view.cpp
+  lib/caller_sites.cpp lib/cluster_pin.cpp)
 target_include_directories(kvstore_client
   PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>
   PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/lib

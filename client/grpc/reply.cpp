@@ -146,13 +146,11 @@ HttpResponse invalid_request_response(const std::string& message) {
 
 void GrpcReply::start(const v1::ResponseHeader& header, int status) {
   const std::string& cluster = header.cluster_id();
-  if (!cluster.empty() && !cluster_->accepts(cluster, status < 500)) {
-    throw ExchangeFailure{
-        is_pinned_ ? ExchangeEnd::kOtherCluster : ExchangeEnd::kOtherClusterResponded,
-        "belongs to cluster " + cluster + ", not to " + cluster_->id()};
-  }
+  if (const auto end = check_site(*cluster_, http_, wanted_, {cluster, header.site()}, status))
+    throw ExchangeFailure{end->end, end->message};
   response_.status = status;
   response_.headers = {{kClusterField, cluster},
+                       {kSiteField, header.site()},
                        {"X-Kvstore-Node", header.node_id()},
                        {"X-Kvstore-Revision", std::to_string(header.revision())},
                        {"Idempotency-Replayed", header.replayed() ? "true" : "false"},

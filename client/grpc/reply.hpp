@@ -25,13 +25,13 @@ HttpResponse invalid_request_response(const std::string& message);
 // The methods throw ExchangeFailure.
 class GrpcReply {
  public:
-  // Borrows its arguments.  `is_pinned` is true if the request names its cluster.
+  // Borrows its arguments.  `wanted` is the cluster that the request names.
   GrpcReply(const HttpRequest& http, const GrpcRequest& request, ClusterPin* cluster,
-            bool is_pinned)
+            std::string_view wanted)
       : http_(http),
         request_(request),
         cluster_(cluster),
-        is_pinned_(is_pinned),
+        wanted_(wanted),
         message_(request.new_response()) {}
 
   void add(std::string_view encoded_message);
@@ -51,7 +51,7 @@ class GrpcReply {
   const HttpRequest& http_;
   const GrpcRequest& request_;
   ClusterPin* const cluster_;
-  const bool is_pinned_;
+  const std::string_view wanted_;
   const std::unique_ptr<google::protobuf::Message> message_;  // the latest
 
   HttpResponse response_;  // the status is 0 before the first message

@@ -29,7 +29,7 @@ class GrpcConnection final : public GrpcChannel {
       if (request.cancel != nullptr && request.cancel->is_cancelled()) {
         throw ExchangeFailure{ExchangeEnd::kNotConnected, "cancelled"};
       }
-      GrpcReply reply(request, *call, shared_.cluster.get(), !cluster_id.empty());
+      GrpcReply reply(request, *call, shared_.cluster.get(), cluster_id);
       session_->start(call->method(), authorization);
       run(request, deadline, &*call, &reply);
       return {ExchangeEnd::kResponded, reply.finish(session_->outcome()), {}};

@@ -65,7 +65,8 @@ uint64_t body_bytes(const Call& call) {
 
 Caller::Caller(std::vector<Endpoint> servers, SharedState shared, const ClientOptions& options)
     : shared_(std::move(shared)),
-      connections_(transport_of(options), std::move(servers), shared_),
+      transport_(transport_of(options)),
+      connections_(transport_, std::move(servers), shared_),
       timeout_(options.timeout),
       repeat_unknown_writes_(options.repeat_unknown_writes),
       waits_for_server_(options.wait_for_server),
@@ -78,6 +79,7 @@ void Caller::inherit(const Caller& other) {
   last_sent_ = other.last_sent_;
   searched_term_ = other.searched_term_;
   term_ = other.term_;
+  moves_ = other.moves_;
 }
 
 std::shared_ptr<Connection> Caller::take_connection() {
@@ -135,6 +137,7 @@ void Caller::plan(const Call& call, Progress& progress) {
 Result<Response> Caller::run_until(const Call& call, Deadline deadline) {
   Progress progress;
   progress.deadline = deadline;
+  progress.moves = shared_.cluster->moves();
   plan(call, progress);
   attempt_count_ = 0;
   progress.revision = newest_revision_;
@@ -207,7 +210,7 @@ Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
     const bool has_succeeded = shared_.cluster->has_succeeded();
     const bool is_refused = progress.refusal || progress.any_other_cluster;
     const bool tries_again =
-        progress.slow_connects > slow_connects ||
+        has_moved(progress) || progress.slow_connects > slow_connects ||
         (is_refused ? progress.is_persistent || (has_succeeded && attempt_count_ == 1)
                     : has_all_rules_ && has_succeeded);
     const auto error = end_of_round(progress);
@@ -284,6 +287,9 @@ Caller::Step Caller::attempt(const Call& call, Progress& progress) {
   }
   const Deadline connected_by = now + time_to_connect(call, progress);
   HttpRequest request = call.request;
+  // Questions about the cluster itself, such as its status, stay where they were asked.
+  request.prefers_primary = !call.is_write && !call.is_urgent && !progress.accepts_standby &&
+                            (call.is_cheap || call.reads_keys || request.target == kLoginPath);
   request.cancel = limits_.cancel ? &limits_.cancel->state() : nullptr;
   if (auto error = connection.connect(connected_by, request.cancel)) {
     // Poco rounds its timeouts down.

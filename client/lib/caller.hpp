@@ -53,6 +53,11 @@ class Caller {
   // Returns the cluster's revision, from a linearizable read.
   Result<uint64_t> read_revision();
 
+  // What the servers say if none is a new primary.  Later values take precedence.
+  enum class Sites { kOnlyOwn, kUnknown, kSwitching };
+  // Asks all servers for their cluster, which moves the client if one is its primary.
+  Sites find_primary(Deadline deadline);
+
   // Makes all calls wait out the refusals of a proxy, as urgent ones do.
   void set_persistent(bool is_persistent) { is_persistent_ = is_persistent; }
   bool is_persistent() const { return is_persistent_; }
@@ -86,6 +91,11 @@ class Caller {
   Step handle_lost_response(const Call& call, const Exchange& exchange, Progress& progress);
   Step handle_error_response(const Call& call, const HttpResponse& response, Progress& progress);
   Step handle_too_old(Error error, Progress& progress) const;
+  Step handle_standby(Progress& progress);
+  bool has_moved(Progress& progress) const;
+  bool follows_switch(const Call& call, const HttpResponse& response, const Error& error,
+                      Progress& progress);
+  bool follows_with_batch(const Call& call, const Response& response, Progress& progress);
   bool wait_for_next_round(const Call& call, Progress& progress);
   bool is_revision_old() const;
   Clock::duration latency() const { return shared_.cluster->latency(); }
@@ -96,6 +106,7 @@ class Caller {
   Error timeout_error(const Call& call, const Progress& progress) const;
 
   const SharedState shared_;
+  const Transport transport_;
   ConnectionList connections_;
   std::chrono::milliseconds timeout_;
   bool repeat_unknown_writes_;
@@ -105,7 +116,7 @@ class Caller {
   CallLimits limits_;
   uint64_t newest_revision_ = 1;  // highest seen in any response; an empty store counts as 1
   size_t current_ = 0;            // index of the server to try next
-  uint64_t term_ = 0, searched_term_ = 0, attempt_count_ = 0;
+  uint64_t term_ = 0, searched_term_ = 0, attempt_count_ = 0, moves_ = 0;
   Deadline last_sent_ = Deadline::min();
 };
 

@@ -33,6 +33,8 @@ struct Caller::Progress {
   bool spares_time = false;       // for a further attempt, even at the last server of a round
   int64_t slow_connects = 0;
   size_t token_changes = 0;
+  uint64_t moves = 0;            // the latest ClusterPin::moves() that this call has acted on
+  bool accepts_standby = false;  // its search has found no primary
   std::optional<Error> refusal;  // of a proxy or another program, in this round
 
   bool overlaps = false;  // a late attempt continues beside the next one

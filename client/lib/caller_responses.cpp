@@ -1,5 +1,6 @@
 // Handles the result of an attempt: finishes the call, or prepares a retry.
 #include <algorithm>
+#include <utility>
 
 #include <kvstore/sdk/text/ascii.hpp>
 
@@ -44,6 +45,9 @@ Caller::Step Caller::handle_response(const Call& call, Exchange& exchange, Progr
   const int status = exchange.response.status;
   ResponseInfo info = read_info(exchange.response, connections_[current_].endpoint());
   newest_revision_ = std::max(newest_revision_, info.revision);
+  // Each cluster has its own terms.
+  if (const uint64_t moves = shared_.cluster->moves(); std::exchange(moves_, moves) != moves)
+    term_ = searched_term_ = 0;
   term_ = std::max(
       term_, sdk::parse_number<uint64_t>(exchange.response.header("X-Kvstore-Term")).value_or(0));
   // Attempts that began before the change have the old token, too.
@@ -54,6 +58,7 @@ Caller::Step Caller::handle_response(const Call& call, Exchange& exchange, Progr
   progress.any_connected = true;
   shared_.cluster->note_success();
   Response response{std::move(exchange.response), std::move(info)};
+  if (status == 207 && follows_with_batch(call, response, progress)) return Step::kNextServer;
   if (!call.is_incomplete || !call.is_incomplete(response.http)) {
     progress.result = std::move(response);
     return Step::kFinished;
@@ -88,6 +93,10 @@ Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progr
       return handle_response(call, exchange, progress);
     case ExchangeEnd::kForeign:
       return handle_foreign_success(call, exchange, progress);
+    case ExchangeEnd::kMoved:
+      return Step::kSameServer;
+    case ExchangeEnd::kStandby:
+      return handle_standby(progress);
     case ExchangeEnd::kSinkStopped:
       return finish(Error{ErrorKind::kCancelled, "cancelled", "stopped by the caller"});
     case ExchangeEnd::kSourceFailed:
@@ -112,6 +121,7 @@ Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progr
     case ExchangeEnd::kOtherCluster:
       progress.any_other_cluster = true;
       break;
+    case ExchangeEnd::kOtherSite:
     case ExchangeEnd::kUnusable:
     case ExchangeEnd::kPending:
       break;
@@ -156,6 +166,7 @@ Caller::Step Caller::handle_error_response(const Call& call, const HttpResponse&
   if (failure.error.code == "not_found") shared_.cluster->note_success();
   progress.keeps_connection = failure.error.code == "not_leader";
   const bool repeat = failure.retryable || (unknown && retries_unknown(call)) ||
+                      follows_switch(call, response, failure.error, progress) ||
                       (progress.is_persistent && awaits_credential(shared_, failure.error));
   if (!repeat) {
     progress.result = std::move(failure.error);

@@ -112,7 +112,8 @@ Result<Client> Client::create(const ClientOptions& options, const SharedState& s
   if (options.timeout < std::chrono::milliseconds(1) || options.timeout > std::chrono::hours(1)) {
     return invalid_argument("the timeout must be between 1 ms and 1 h");
   }
-  if (!options.cluster.empty() && !is_cluster_id(options.cluster)) {
+  if (!options.cluster.empty() && options.cluster != kFirstCluster &&
+      !is_cluster_id(options.cluster)) {
     return invalid_argument("'" + options.cluster + "' is not a cluster id such as " +
                             kClusterIdExample + ": see cluster_id in the cluster status");
   }

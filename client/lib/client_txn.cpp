@@ -71,7 +71,8 @@ Result<BatchResult> Client::batch(const std::vector<Operation>& operations,
     std::optional<Error>& error = result->results[i].error;
     if (!error || !writes(operations[i])) continue;
     // An earlier attempt may have executed an operation that failed in this one.
-    if (response->is_retry && is_transient(*error)) error->kind = ErrorKind::kUnknownOutcome;
+    if (response->is_retry && (is_transient(*error) || error->code == "standby"))
+      error->kind = ErrorKind::kUnknownOutcome;
     if (error->kind == ErrorKind::kUnknownOutcome) error->request = response->request;
   }
   result->info = response->info;

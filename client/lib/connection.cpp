@@ -35,6 +35,28 @@ bool rejects_token(const Exchange& exchange) {
 
 }  // namespace
 
+std::optional<Exchange> check_site(ClusterPin& pin, const HttpRequest& request,
+                                   std::string_view wanted, const Site& site, int status) {
+  using enum ExchangeEnd;
+  if (site.cluster.empty()) return std::nullopt;
+  const bool is_own = pin.accepts(site, status);
+  const bool is_standby = pin.follows() && site.role == "standby";
+  // The named cluster has executed the request, even if the client has left it meanwhile.
+  if (wanted.empty() ? is_own : wanted == site.cluster) {
+    if (!is_standby || !request.prefers_primary || Clock::now() < pin.next_search())
+      return std::nullopt;
+    return Exchange{kStandby, {}, "is a standby"};
+  }
+  if (is_own && status != 421) return std::nullopt;  // a proxy has dropped the name
+  if (is_own) return Exchange{kMoved, {}, "has become the primary"};
+  const bool is_related = is_standby && (site.primary() == pin.id() || site.ids.empty());
+  if (is_related && !wanted.empty())
+    return Exchange{kOtherSite, {}, "its site is not the primary: see 'mirror status'"};
+  return Exchange{wanted.empty() ? kOtherClusterResponded : kOtherCluster,
+                  {},
+                  "belongs to cluster " + std::string(site.cluster) + ", not to " + pin.id()};
+}
+
 Result<SharedState> SharedState::create(const ClientOptions& options) {
   const auto refuse = [](std::string why) {
     return Error{ErrorKind::kInvalidArgument, "invalid_argument", std::move(why)};
@@ -47,8 +69,9 @@ Result<SharedState> SharedState::create(const ClientOptions& options) {
   if (!tls) return tls.error();
   auto credentials = Credentials::create(options);
   if (!credentials) return credentials.error();
-  SharedState shared{std::make_shared<ClusterPin>(options.cluster), *tls, *credentials,
-                     options.keyspace};
+  const std::string cluster = options.cluster == kFirstCluster ? "" : options.cluster;
+  SharedState shared{std::make_shared<ClusterPin>(cluster, options.cluster.empty()), *tls,
+                     *credentials, options.keyspace};
   if (options.read_from == ReadFrom::kAny) return shared;
   auto nearest = NearestServers::create(options, *tls);
   if (!nearest) return nearest.error();
@@ -256,7 +279,8 @@ Exchange Connection::log_in(const HttpRequest& original, Deadline deadline, Toke
   }
   if (status >= 400) {
     result.response.is_from_login = true;
-  } else if (result.end != ExchangeEnd::kOtherCluster && result.end != ExchangeEnd::kUnusable) {
+  } else if (result.end != ExchangeEnd::kOtherCluster && result.end != ExchangeEnd::kOtherSite &&
+             result.end != ExchangeEnd::kUnusable) {
     result = {ExchangeEnd::kNotConnected,
               {},
               responded ? "the response to the login has no token" : result.message};

@@ -243,9 +243,8 @@ Exchange HttpConnection::write_request(const HttpRequest& request, const std::st
   Poco::Net::HTTPRequest head(request.method, target, Poco::Net::HTTPMessage::HTTP_1_1);
   for (const auto& [name, value] : request.headers) head.set(name, value);
   if (!authorization.empty()) head.set("Authorization", authorization);
-  const std::string wanted = shared_.cluster->id();
-  has_sent_cluster_ = !wanted.empty();
-  if (has_sent_cluster_) head.set(kClusterField, wanted);
+  sent_cluster_ = shared_.cluster->id();
+  if (!sent_cluster_.empty()) head.set(kClusterField, sent_cluster_);
   head.setContentLength64(request.body ? static_cast<int64_t>(request.body->bytes) : 0);
 
   const auto rearm = [&] { session_->set_deadline(deadline, request.silence); };
@@ -279,11 +278,10 @@ Exchange HttpConnection::read_head(const HttpRequest& request, Deadline deadline
   if (has_body(request, response_head) && session_->has_ended())
     return {ExchangeEnd::kConnectionLost, {}, "connection lost while reading the response"};
   const std::string cluster = response_head.get(kClusterField, "");
-  if (!cluster.empty() && !shared_.cluster->accepts(cluster, response_head.getStatus() < 500)) {
-    return {has_sent_cluster_ ? ExchangeEnd::kOtherCluster : ExchangeEnd::kOtherClusterResponded,
-            {},
-            "belongs to cluster " + cluster + ", not to " + shared_.cluster->id()};
-  }
+  const std::string site = response_head.get(kSiteField, "");
+  if (auto end = check_site(*shared_.cluster, request, sent_cluster_, {cluster, site},
+                            response_head.getStatus()))
+    return std::move(*end);
   Exchange result = read_response(request, response_head, in, deadline, extension);
   if (!has_sent_all_ && result.end == ExchangeEnd::kResponded) {
     result.response.headers.emplace_back("Connection", "close");

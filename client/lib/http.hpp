@@ -52,6 +52,7 @@ struct HttpRequest {
   bool defers_response = false;
   // If nonzero, the exchange ends after this time without progress, even before its deadline.
   Clock::duration silence{0};
+  bool prefers_primary = false;  // see ExchangeEnd::kStandby
 };
 
 struct HttpResponse {
@@ -77,8 +78,11 @@ enum class ExchangeEnd {
   kSinkStopped,     // HttpRequest::sink returned false
   kOtherCluster,    // the server belongs to another cluster and did nothing
   kOtherClusterResponded,  // as above, but it may have executed the request
-  kForeign,                // a success that does not come from kvstore
-  kPending,                // see Connection::finish()
+  kOtherSite,              // like kOtherCluster, but it may be the other side of a switch
+  kMoved,    // it did nothing, because the request named the cluster that the client has left
+  kStandby,  // the response was dropped, because the client should look for the primary first
+  kForeign,  // a success that does not come from kvstore
+  kPending,  // see Connection::finish()
 };
 
 struct Exchange {
@@ -87,6 +91,11 @@ struct Exchange {
   std::string message;         // otherwise a readable reason, such as "connection refused"
   bool has_new_token = false;  // after finish(): the token was rejected, and there is another
 };
+
+// Returns how the exchange ends if its response must not be used.  `wanted` is the cluster that the
+// request has named.
+std::optional<Exchange> check_site(ClusterPin& pin, const HttpRequest& request,
+                                   std::string_view wanted, const Site& site, int status);
 
 class NearestServers;
 
@@ -237,7 +246,8 @@ class HttpConnection final : public Connection {
   std::unique_ptr<Session> session_;  // null: not connected
   // State of the latest request.
   Deadline sent_at_;
-  bool has_sent_cluster_ = false, has_sent_all_ = false;
+  std::string sent_cluster_;
+  bool has_sent_all_ = false;
 };
 
 }  // namespace kvstore::client

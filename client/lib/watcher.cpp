@@ -93,11 +93,19 @@ Exchange Watcher::connect(Connection& connection) {
     request.idle_timeout = std::min(request.idle_timeout, 3 * heartbeat_);
   request.sink = [this](uint64_t, std::string_view text) { return handle_text(text); };
   request.cancel = limits_.cancel ? &limits_.cancel->state() : nullptr;
-  if (auto error = connection.connect(Clock::now() + timeout_, request.cancel)) {
-    return {ExchangeEnd::kNotConnected, {}, std::move(*error)};
+  for (request.prefers_primary = true;; request.prefers_primary = false) {
+    if (auto error = connection.connect(Clock::now() + timeout_, request.cancel)) {
+      return {ExchangeEnd::kNotConnected, {}, std::move(*error)};
+    }
+    moves_ = shared_.cluster->moves();
+    Exchange exchange = connection.exchange(
+        request, Clock::now() + std::max<Clock::duration>(timeout_, milliseconds(100)));
+    if (exchange.end == ExchangeEnd::kStandby) {
+      checker_.find_primary(Clock::now() + timeout_);
+    } else if (exchange.end != ExchangeEnd::kMoved) {
+      return exchange;
+    }
   }
-  return connection.exchange(request,
-                             Clock::now() + std::max<Clock::duration>(timeout_, milliseconds(100)));
 }
 
 void Watcher::alive() {
@@ -152,7 +160,7 @@ bool Watcher::handle_text(std::string_view text) {
     if (!lines_.end_reason().empty() && lines_.next() == before && options_.reconnects) return true;
     const bool continues = keeps_up(before);
     alive();
-    return continues;
+    return continues && (!options_.reconnects || moves_ == shared_.cluster->moves());
   }
   if (!lines_.error()) {
     result_ = WatchEnd{lines_.next() - 1, opened_};

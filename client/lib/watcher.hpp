@@ -58,6 +58,7 @@ class Watcher {
   bool is_behind_ = false;  // this connection has not reached it
   bool is_connected_ = true;
   uint64_t opened_ = 0;
+  uint64_t moves_ = 0;          // ClusterPin::moves() when this connection began
   bool received_data_ = false;  // data was received on this connection
   std::optional<Result<WatchEnd>> result_;
 };

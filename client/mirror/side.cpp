@@ -5,6 +5,8 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "lib/cluster_pin.hpp"
+
 namespace kvstore::mirror {
 
 std::string SideOptions::address() const {
@@ -15,6 +17,8 @@ std::string SideOptions::address() const {
 }
 
 client::Result<Side> Side::open(SideOptions options, const client::CancelToken& cancel) {
+  if (!options.is_etcd && options.client.cluster.empty())
+    options.client.cluster = client::kFirstCluster;
   Side side(std::move(options));
   const Failure failed = side.connect(cancel);
   if (failed) {

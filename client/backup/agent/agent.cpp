@@ -12,6 +12,7 @@
 #include "backup/agent/metrics_server.hpp"
 #include "backup/agent/recorder.hpp"
 #include "backup/store.hpp"
+#include "lib/cluster_pin.hpp"
 #include "mirror/cluster.hpp"
 #include "seal/sealed_file.hpp"
 
@@ -19,6 +20,12 @@ namespace kvstore::backup {
 namespace {
 
 using Failure = std::optional<client::Error>;
+
+// Backups belong to one cluster, so the agent does not follow a planned switch.
+client::Result<client::Client> create_pinned(client::ClientOptions options) {
+  if (options.cluster.empty()) options.cluster = client::kFirstCluster;
+  return client::Client::create(options);
+}
 
 // The time for storing the remaining changes at the end.
 constexpr std::chrono::seconds kFlushTimeout{30};
@@ -239,7 +246,7 @@ Failure Agent::follow_new_cluster(const client::Error& error) {
   if (writers_) writers_->recorder.flush(0, Clock::now() + kFlushTimeout);
   stop_writers();
   lease_ = status_revision_ = 0;
-  auto client = client::Client::create(options_.client);
+  auto client = create_pinned(options_.client);
   if (!client) return client.error();
   client_ = std::move(*client);
   return std::nullopt;
@@ -407,7 +414,7 @@ std::optional<client::Error> run_agent(const AgentOptions& options, const AgentL
     if (!started) return local_error(started.status().message());
     metrics = std::move(*started);
   }
-  auto client = client::Client::create(options.client);
+  auto client = create_pinned(options.client);
   if (!client) return client.error();
   Agent agent(options, monitor, std::move(*client));
   Failure failure;

@@ -62,8 +62,8 @@ struct ClientOptions {
   // take effect twice, possibly after another client's later write, so use this only where that is
   // harmless.  If the retry also fails, the error is still kUnknownOutcome.
   bool repeat_unknown_writes = false;
-  // The expected cluster id, as shown in the cluster status.  If empty, the id in the first
-  // response is used.  Servers in other clusters are skipped.
+  // The expected cluster id, as in the cluster status, or "first" for that of the first response.
+  // Other clusters are skipped.  Empty is like "first", but the client follows a planned switch.
   std::string cluster{};
   // Null selects HTTP.  The gRPC transport of kvstore-client is not part of the installed library.
   const Transport* transport = nullptr;
