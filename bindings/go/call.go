@@ -64,10 +64,12 @@ type call struct {
 	mayHaveHappened    bool
 	hasLoggedInAgain   bool
 	isDeserted         atomic.Bool // a caller has left this shared request, so no further attempt may start
-	failure            error       // of the request that it shared
+	failure            error       // of the request that it shared, or of an earlier try during a switch
 	attempts           int
 	sent               time.Time // when the successful attempt began
 	storeRevision      int64     // of the final response
+	isFromStandby      bool      // likewise
+	batchRefusal       string    // its message, if a standby has refused operations
 }
 
 func (c *call) doubt(mayHaveHappened bool) {
@@ -152,7 +154,7 @@ func (c *Client) run(ctx context.Context, call *call, result any) error {
 		c.bytesInProgress.Add(call.size)
 		defer c.bytesInProgress.Add(-call.size)
 		if call.idempotencyKey == "" {
-			return c.tryServers(ctx, call, result)
+			return c.trySites(ctx, call, result)
 		}
 		err = c.write(ctx, call, result)
 	}
@@ -193,7 +195,7 @@ func (c *Client) write(ctx context.Context, call *call, result any) error {
 		}
 		// With an old revision, the cluster could not tell whether a retry is safe.
 		if c.cluster.isRevisionOld() && c.cluster.lastLatency() < spareTime {
-			if err := c.tryServers(ctx, revisionCall().within(call), &struct{}{}); err != nil {
+			if err := c.trySites(ctx, revisionCall().within(call), &struct{}{}); err != nil {
 				return err
 			}
 		}
@@ -207,7 +209,7 @@ func (c *Client) write(ctx context.Context, call *call, result any) error {
 		}
 	}
 	for {
-		err := c.tryServers(ctx, call, result)
+		err := c.trySites(ctx, call, result)
 		if !errors.Is(err, errTooOld) || call.mayHaveHappened {
 			return err
 		}

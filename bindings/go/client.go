@@ -34,6 +34,7 @@ type Client struct {
 	openings                chan struct{}
 	uploads, downloads      chan struct{}
 	cluster                 cluster
+	searches                searches
 	secret                  secret
 	session                 session
 	sharing                 sharing

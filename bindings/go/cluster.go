@@ -30,6 +30,11 @@ type cluster struct {
 	distances                    map[string]time.Duration
 	probeAt, heardAt             time.Time
 	latency                      atomic.Int64 // of the latest response
+
+	origin                   string // the primary whose history the client has seen
+	originEpoch, newestEpoch int
+	site                     string       // of the cluster's latest response
+	moves                    atomic.Int64 // increases whenever the client finds a new primary
 }
 
 func (c *cluster) lastLatency() time.Duration { return time.Duration(c.latency.Load()) }
@@ -92,17 +97,43 @@ func (c *cluster) beginSearch(budget time.Duration) bool {
 	return isDue
 }
 
-// observe returns false for the response of another cluster.
-func (c *cluster) observe(header http.Header) bool {
+// observe reports whether the response is of the client's cluster, and whether it has changed that.
+func (c *cluster) observe(response *http.Response, follows bool) (isOwn, hasLeft bool) {
+	header := response.Header
 	c.Lock()
 	defer c.Unlock()
 	id := cmp.Or(header.Get("X-Kvstore-Cluster"), c.id)
-	if c.id = cmp.Or(c.id, id); id == c.id && header.Get("X-Kvstore-Revision") != "" {
+	c.id = cmp.Or(c.id, id)
+	before := c.id
+	if follows && (id != c.id || c.origin == "" || header.Get(siteField) != c.site) {
+		c.follow(siteOf(header), response.StatusCode)
+	}
+	if id == c.id && header.Get("X-Kvstore-Revision") != "" {
 		c.heardAt = time.Now()
 		c.revision = max(c.revision, numberIn(header, "X-Kvstore-Revision"))
 		c.term = max(c.term, numberIn(header, "X-Kvstore-Term"))
 	}
-	return id == c.id
+	return id == c.id, c.id != before
+}
+
+// follow requires the lock.
+func (c *cluster) follow(s site, status int) {
+	isOwn := s.cluster == c.id
+	// A node that does not host the keyspace knows no role.
+	if isOwn && c.origin == "" && (s.role != "" || status != http.StatusMisdirectedRequest && status < 500) {
+		c.origin, c.originEpoch = s.primaries[0], s.epoch
+	}
+	if c.origin == "" || s.cluster == "" || s.epoch < c.newestEpoch {
+		return
+	}
+	age := s.epoch - c.originEpoch
+	if s.role == "primary" && (isOwn && age > 0 || !isOwn && age < len(s.primaries) && s.primaries[age] == c.origin) {
+		c.id, c.origin, c.originEpoch, c.term, c.searchedTerm = s.cluster, s.cluster, s.epoch, 0, 0
+		c.moves.Add(1)
+	} else if !isOwn {
+		return
+	}
+	c.newestEpoch, c.site = s.epoch, s.field
 }
 
 func numberIn(header http.Header, name string) int64 {
@@ -159,15 +190,20 @@ func (c *Client) probeIfDue(ctx context.Context) {
 	}
 }
 
+func (c *Client) health(ctx context.Context, server string, header http.Header) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, "GET", server+c.root+"/health", nil)
+	if err != nil {
+		return nil, err
+	}
+	request.Header = header
+	return c.roundTripper.RoundTrip(request)
+}
+
 func (c *Client) probe(server string) time.Duration {
 	ctx, cancel := context.WithTimeout(c.lifetime, probeTimeout)
 	defer cancel()
 	started := time.Now()
-	request, err := http.NewRequestWithContext(ctx, "GET", server+c.root+"/health", nil)
-	if err != nil {
-		return unreachable
-	}
-	response, err := c.roundTripper.RoundTrip(request)
+	response, err := c.health(ctx, server, http.Header{})
 	if err != nil {
 		return unreachable
 	}

@@ -39,6 +39,15 @@ func (o *openWatches) shed() {
 	}
 }
 
+// reopen ends all watches, which resume at once.
+func (o *openWatches) reopen() {
+	o.mutex.Lock()
+	defer o.mutex.Unlock()
+	for o.attempts.Len() > 0 {
+		o.attempts.Remove(o.attempts.Front()).(*attempt).cancel(nil)
+	}
+}
+
 // pause returns how long a watch must wait before it opens.
 func (o *openWatches) pause() time.Duration {
 	o.mutex.Lock()

@@ -209,6 +209,7 @@ func (f *failover) conclude(a *attempt) (isFinal bool, _ error) {
 		return false, nil
 	}
 	f.call.sent, f.call.storeRevision = a.sent, numberIn(a.response.Header, "X-Kvstore-Revision")
+	f.call.isFromStandby = strings.HasPrefix(a.response.Header.Get(siteField), "standby ")
 	if f.call.isCheap() {
 		f.cluster.latency.Store(int64(time.Since(a.sent)))
 	}
@@ -299,7 +300,7 @@ func (f *failover) judge(a *attempt) *Error {
 		}
 		f.call.doubt(a.mayHaveSent())
 		return retry("", a.err.Error())
-	case !f.cluster.observe(a.response.Header):
+	case !f.observe(a.response):
 		f.call.doubt(a.response.StatusCode != http.StatusMisdirectedRequest)
 		id, _ := f.cluster.known()
 		return &Error{Code: "wrong_cluster", Message: "it is not of the cluster " + id, retries: true, isWrongServer: true}
@@ -307,7 +308,7 @@ func (f *failover) judge(a *attempt) *Error {
 		*f.result.(*stream) = stream{a, f.config.Timeout, time.Now()}
 		return nil
 	case a.response.StatusCode == http.StatusMultiStatus && f.call.path == "/batch":
-		if failure := temporaryFailureInBatch(a.body.Bytes()); failure != nil {
+		if failure := f.call.checkBatch(a.body.Bytes()); failure != nil {
 			f.call.doubt(true)
 			return failure
 		}
@@ -331,6 +332,8 @@ func (f *failover) refusal(a *attempt) *Error {
 		return failure
 	}
 	switch {
+	case e.Code == "wrong_cluster" && f.cluster.moves.Load() > 0: // the request named the cluster that the client has left
+		e.Retryable, f.untried = true, slices.Insert(f.untried, 0, a.server)
 	case e.mayHaveHappened():
 		e.Retryable = true
 		f.call.doubt(true)

@@ -136,7 +136,7 @@ func (c *Client) logIn(ctx context.Context, parent *call) (string, error) {
 	}
 	password := c.secret.text(0)
 	login := post(loginPath, map[string]string{"user": c.config.User, "password": password}).within(parent)
-	err := c.tryServers(ctx, login, &result)
+	err := c.trySites(ctx, login, &result)
 	c.session.Lock()
 	defer c.session.Unlock()
 	if errors.Is(err, ErrUnauthenticated) {

@@ -221,13 +221,19 @@ func (w wireResult) of(call *call) Result {
 	return result
 }
 
-func temporaryFailureInBatch(body []byte) *Error {
+// checkBatch returns a temporary failure of an operation, and notes a standby's refusal.
+func (c *call) checkBatch(body []byte) *Error {
 	var response struct{ Results []struct{ Error wireError } }
 	_ = json.Unmarshal(body, &response) // the caller reports a malformed one
+	refusals := 0
 	for _, result := range response.Results {
 		if result.Error.Retryable {
 			return retry("", result.Error.Message)
 		}
+		if result.Error.Code == "standby" {
+			c.batchRefusal, refusals = result.Error.Message, refusals+1
+		}
 	}
+	c.doubt(refusals > 0 && refusals < len(response.Results))
 	return nil
 }

@@ -8,6 +8,7 @@ from time import monotonic
 from typing import TYPE_CHECKING, Any
 
 from ._call import LOGIN, SHARED, WATCH, Call, header
+from ._cluster import SITE
 from ._errors import ConditionFailedError, KvstoreError, UnavailableError, error_of
 from ._http import MIB, Connection, Server, from_network
 from ._runtime import backoff
@@ -207,6 +208,7 @@ class Attempts:
     def _accept(self, attempt: _Attempt) -> None:
         call, response = self._call, attempt.connection
         call.sent, call.store_revision = attempt.sent, response.revision
+        call.is_from_standby = response.headers.get(SITE, b"").startswith(b"standby ")
         if call.size < MIB and call.path != LOGIN:
             self._cluster.latency = response.heard_at - attempt.sent
         if call.attempts > 1 and not self._is_near:
@@ -289,6 +291,9 @@ class Attempts:
         retry, final = _Retry(error["message"], error["code"]), error_of(error, status)
         if error["code"] == "request_too_old":
             return final
+        if error["code"] == "wrong_cluster" and self._cluster.moves:  # the request named the cluster that the client has left
+            self._untried.append(attempt.connection.server)
+            return retry
         if error["committed"] != "no":
             call.may_have_happened = call.is_write
             return retry

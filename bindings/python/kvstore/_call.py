@@ -32,10 +32,11 @@ class Call:
     may_have_happened: bool = False
     may_log_in_again: bool = True
     is_deserted: bool = False  # a caller has left this shared request, so no further attempt may start
-    failure: KvstoreError | None = None  # of the request that it shared
+    failure: KvstoreError | None = None  # of the request that it shared, or of an earlier try during a switch
     attempts: int = 0
     sent: float = 0  # when the successful attempt began
     store_revision: int = 0  # of the final response
+    is_from_standby: bool = False  # likewise
 
 
 def post(path: str, document: Document, **options: Any) -> Call:

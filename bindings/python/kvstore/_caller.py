@@ -5,7 +5,7 @@ from collections.abc import Callable
 from time import monotonic
 from typing import Any
 
-from ._attempts import Attempts, unavailable
+from ._attempts import unavailable
 from ._call import WATCH, Call
 from ._cluster import Cluster
 from ._errors import (ConditionFailedError, KvstoreError, UnavailableError, UnknownOutcomeError,
@@ -16,6 +16,7 @@ from ._scope import Lane, Scope, Signal
 from ._session import Session
 from ._settings import Settings, check_timeout
 from ._sharing import SharedWrites
+from ._sites import Sites
 
 logger = logging.getLogger("kvstore")
 
@@ -38,6 +39,7 @@ class Caller:
         self.revocations: set[Callable[[], Signal]] = set()
         """close() starts these, and waits for them."""
         self.cluster = Cluster(settings, runtime, self.scope)
+        self.sites = Sites(self)
         self.session = settings.secret and Session(self, settings.user, settings.secret)
         self.has_succeeded = self._has_warned = False
         self.slots = [Slots(runtime, size)
@@ -85,7 +87,7 @@ class Caller:
         try:
             if not (slots.try_enter(call) or await slots.enter(call, scope, call.deadline)):
                 raise unavailable(scope, "it waited for earlier calls of this client")
-            return await (self._write(call, scope) if call.idempotency_key else Attempts(self, call, scope).run())
+            return await (self._write(call, scope) if call.idempotency_key else self.sites.run(call, scope))
         except KvstoreError as error:
             # A failed condition is the stored result of all attempts.
             if call.may_have_happened and call.idempotency_key and not isinstance(error, ConditionFailedError):
@@ -107,7 +109,7 @@ class Caller:
         if not call.revision and monotonic() > cluster.heard_at + REVISION_AGE_MAX and cluster.latency < spare_time:
             read = revision_call()
             read.deadline = call.deadline
-            await Attempts(self, read, scope).run()
+            await self.sites.run(read, scope)
         call.revision = call.revision or cluster.revision
         seeks_leader = (cluster.searched_term != cluster.term and len(cluster.servers) > 1
                         and call.size < MIB and cluster.latency * len(cluster.servers) < 2 * spare_time)
@@ -119,7 +121,7 @@ class Caller:
                 return result
         while True:
             try:
-                return await Attempts(self, call, scope, seeks_leader).run()
+                return await self.sites.run(call, scope, seeks_leader)
             except KvstoreError as error:
                 if error.code != "request_too_old" or call.may_have_happened:
                     raise

@@ -16,11 +16,27 @@ LEARNED_SERVERS_MAX = 16
 IDLE_TIME_MAX, IDLE_EXTRA = 30, 128
 PROBE_INTERVAL, PROBE_TIMEOUT = 30, 1
 SHED_WATCHES, SHED_TIME = 4, 1
+SITE = b"X-Kvstore-Site"
+
+
+def site_of(response: Connection) -> tuple[str, int, list[str]]:
+    """Returns its role, its epoch, and the primaries of that epoch and the ones before."""
+    cluster = response.headers.get(b"X-Kvstore-Cluster", b"").decode("latin1")
+    try:
+        role, epoch, *ids = response.headers.get(SITE, b"").decode("latin1").split()
+        return role, int(epoch), ids if ids and role != "primary" else [cluster, *ids]
+    except ValueError:
+        return "", 0, [cluster]
 
 
 class Cluster:
     def __init__(self, settings: Settings, runtime: Runtime, lifetime: Scope) -> None:
         self.id = settings.cluster
+        self.moves = 0
+        """Increases whenever the client finds a new primary."""
+        self._origin = settings.cluster  # the primary whose history the client has seen
+        self._origin_epoch = self._newest_epoch = 0
+        self._site: bytes | None = None  # of the cluster's latest response
         self.servers = [Server(url, settings.tls, settings.connect) for url in settings.servers]
         """In the order of attempts.  A change replaces the list."""
         self.revision, self.heard_at = 1, -inf
@@ -105,11 +121,8 @@ class Cluster:
         headers = response.headers
         if not (cluster := headers.get(b"X-Kvstore-Cluster", b"").decode("latin1")):
             return True
-        if cluster != self.id:
-            with self._mutex:
-                self.id = self.id or cluster
-            if cluster != self.id:
-                return False
+        if (cluster != self.id or headers.get(SITE) != self._site or not self._origin) and not self._follow(cluster, response):
+            return False
         try:
             response.revision, term = int(headers[b"X-Kvstore-Revision"]), int(headers.get(b"X-Kvstore-Term", 0))
         except (KeyError, ValueError):
@@ -120,6 +133,40 @@ class Cluster:
         if term > self.term:
             self.term = term
         return True
+
+    def _follow(self, cluster: str, response: Connection) -> bool:
+        if self._settings.cluster:
+            return cluster == self.id
+        role, epoch, primaries = site_of(response)
+        with self._mutex:
+            self.id = self.id or cluster
+            is_own = cluster == self.id
+            # A node that does not host the keyspace knows no role.
+            if is_own and not self._origin and (role or (response.status != 421 and response.status < 500)):
+                self._origin, self._origin_epoch = primaries[0], epoch
+            if not self._origin or epoch < self._newest_epoch:
+                return is_own
+            age = epoch - self._origin_epoch
+            if role == "primary" and (age > 0 if is_own else primaries[age:age + 1] == [self._origin]):
+                self.id, self._origin, self._origin_epoch = cluster, cluster, epoch
+                self.moves, self.term, self.searched_term = self.moves + 1, 0, 0
+            elif not is_own:
+                return False
+            self._newest_epoch, self._site = epoch, response.headers.get(SITE)
+            left_behind = [stream for stream, is_watch in self._streams.items() if is_watch and not is_own]
+        for stream in left_behind:
+            stream.interrupt()
+        return True
+
+    async def health(self, server: Server, scope: Scope, timeout: float, headers: str = "") -> Connection:
+        """Returns the response, which may have failed.  Uses a connection of its own."""
+        scope = scope._replace(deadline=monotonic() + timeout)
+        with closing(self._runtime.connect(server, timeout)) as connection:
+            connection.send(f"GET {server.path}{self._settings.root}/health HTTP/1.1\r\n"
+                            f"Host: {server.authority}\r\nUser-Agent: kvstore-python\r\n{headers}\r\n".encode())
+            while not (connection.is_complete or connection.error):
+                await self._runtime.poll(scope, inf, [connection])
+            return connection
 
     async def nearest(self, scope: Scope) -> list[Server]:
         if monotonic() > self._probe_at:
@@ -133,13 +180,8 @@ class Cluster:
 
     async def _probe(self, server: Server, done: Signal) -> None:
         started, distance, zone = monotonic(), inf, self._settings.zone
-        scope = self._lifetime._replace(deadline=started + PROBE_TIMEOUT)
-        with (suppress(KvstoreError, OSError, ValueError, AttributeError),
-              closing(self._runtime.connect(server, PROBE_TIMEOUT)) as connection):
-            connection.send(f"GET {server.path}{self._settings.root}/health HTTP/1.1\r\n"
-                            f"Host: {server.authority}\r\nUser-Agent: kvstore-python\r\n\r\n".encode())
-            while not (connection.is_complete or connection.error):
-                await self._runtime.poll(scope, inf, [connection])
+        with suppress(KvstoreError, OSError, ValueError, AttributeError):
+            connection = await self.health(server, self._lifetime, PROBE_TIMEOUT)
             health = json.loads(connection.take())
             if connection.status == 200 and health.get("role") != "host":
                 distance = monotonic() - started + (0 if not zone or health.get("zone") == zone else PROBE_TIMEOUT)

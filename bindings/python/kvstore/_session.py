@@ -6,7 +6,7 @@ from math import inf
 from time import monotonic
 from typing import TYPE_CHECKING
 
-from ._attempts import Attempts, unavailable
+from ._attempts import unavailable
 from ._call import LOGIN, Call, post
 from ._errors import KvstoreError, UnauthenticatedError
 from ._scope import Lane, Scope, Signal
@@ -89,7 +89,7 @@ class Session:
         password = self._secret.text(max_age=0)
         call = post(LOGIN, {"user": self._user, "password": password}, deadline=deadline)
         try:
-            session = await Attempts(self._caller, call, scope).run()
+            session = await self._caller.sites.run(call, scope)
         except UnauthenticatedError:
             self._rejected_password = password
             raise

@@ -35,13 +35,14 @@ export interface Call {
   hasLoggedInAgain?: boolean;
   /** A caller has left this shared request, so no further attempt may start. */
   isDeserted?: boolean;
-  /** That of the request that it shared. */
+  /** That of the request that it shared, or of an earlier try during a switch. */
   failure?: unknown;
   attempts?: number;
   /** When the successful attempt began. */
   sent?: number;
   /** That of the final response. */
   storeRevision?: number;
+  isFromStandby?: boolean;
 }
 
 export function post(path: string, document: object, options: Partial<Call>): Call {

@@ -2,12 +2,12 @@
 import { type Call, hasSource, isCheap, revisionCall, transferMs, unknownOutcome, WATCH } from "./call.js";
 import { Cluster } from "./cluster.js";
 import { ConditionFailedError, KvstoreError, UnavailableError, UnknownOutcomeError } from "./errors.js";
-import { Failover } from "./failover.js";
 import type { Settings } from "./options.js";
 import type { Transport } from "./platform.js";
 import { Session } from "./session.js";
 import { SharedWrites } from "./sharing.js";
 import { linger, pause, Slots } from "./signals.js";
+import { Sites } from "./sites.js";
 
 const REVISION_AGE_MS_MAX = 10_000;
 const WATCH_CALLS_MAX = 32, LEASE_CALLS_MAX = 256;
@@ -16,6 +16,7 @@ export class Caller {
   readonly #lifetime = new AbortController();
   readonly #lingering = new AbortController();
   readonly #shared = new SharedWrites(this);
+  readonly sites = new Sites(this);
   readonly slots;
   readonly closed = this.#lifetime.signal;
   /** The leases of waiters, and those being revoked. `close()` completes their release. */
@@ -80,7 +81,7 @@ export class Caller {
       if (turn) await turn;
       this.transferMs += transferMs(call);
       try {
-        return await (call.idempotencyKey ? this.#write<T>(call) : new Failover(this, call).run<T>());
+        return await (call.idempotencyKey ? this.#write<T>(call) : this.sites.run<T>(call));
       } finally {
         this.transferMs -= transferMs(call);
         slots.leave();
@@ -97,7 +98,7 @@ export class Caller {
     if (this.settings.user && !call.revision) await this.session?.token(call); // a login also gives the revision
     // With an old revision, the cluster could not tell whether a retry is safe.
     if (!call.revision && performance.now() > cluster.heardAt + REVISION_AGE_MS_MAX && cluster.latencyMs < spareMs) {
-      await new Failover(this, revisionCall(call)).run();
+      await this.sites.run(revisionCall(call));
     }
     call.isWrite = true;
     call.revision ||= cluster.revision;
@@ -115,7 +116,7 @@ export class Caller {
   async #writeAlone<T>(call: Call): Promise<T> {
     for (; ; call.revision = this.cluster.revision) {
       try {
-        return await new Failover(this, call).run<T>();
+        return await this.sites.run<T>(call);
       } catch (error) {
         if (!(error instanceof KvstoreError && error.code === "request_too_old") || call.mayHaveHappened) throw error;
       }

@@ -7,9 +7,18 @@ const LEARNED_SERVERS_MAX = 16;
 const PROBE_INTERVAL_MS = 30_000, PROBE_TIMEOUT_MS = 1000, UNREACHABLE = 1e9;
 const SHED_WATCHES = 4, SHED_MS = 1000;
 
+/** What a response says about its cluster. `primaries` are those of its epoch and the ones before. */
+export function siteOf(reply: Reply): { id: string; role: string; epoch: number; primaries: string[] } {
+  const id = reply.header("x-kvstore-cluster") ?? "", [role, epoch, ...ids] = (reply.header("x-kvstore-site") ?? "").split(" ");
+  if (!/^\d+$/.test(epoch)) return { id, role: "", epoch: 0, primaries: [id] };
+  return { id, role, epoch: Number(epoch), primaries: ids.length && role !== "primary" ? ids : [id, ...ids] };
+}
+
 /** The order and state of the servers. */
 export class Cluster {
   id: string;
+  /** Increases whenever the client finds a new primary. */
+  moves = 0;
   /** In the order of attempts. */
   servers: string[];
   revision = 1;
@@ -24,6 +33,12 @@ export class Cluster {
   readonly #learned: string[] = [];
   readonly #distances = new Map<string, number>();
   #probeAt = 0;
+  /** The primary whose history the client has seen. */
+  #origin = "";
+  #originEpoch = 0;
+  #newestEpoch = 0;
+  /** That of the cluster's latest response. */
+  #site?: string | null;
 
   constructor(private readonly settings: Settings, private readonly transport: Transport) {
     this.servers = [...new Set(settings.servers)];
@@ -52,11 +67,29 @@ export class Cluster {
   /** Returns false for the response of another cluster. */
   observe(reply: Reply): boolean {
     const id = reply.header("x-kvstore-cluster") ?? this.id, revision = Number(reply.header("x-kvstore-revision"));
-    if ((this.id ||= id) !== id) return false;
+    const isNews = (this.id ||= id) !== id || !this.#origin || reply.header("x-kvstore-site") !== this.#site;
+    if (isNews && !this.settings.cluster) this.#follow(reply);
+    if (this.id !== id) return false;
     if (revision) this.heardAt = performance.now();
     this.revision = Math.max(this.revision, revision || 0);
     this.term = Math.max(this.term, Number(reply.header("x-kvstore-term")) || 0);
     return true;
+  }
+
+  #follow(reply: Reply): void {
+    const { id, role, epoch, primaries } = siteOf(reply), isOwn = id === this.id;
+    // A node that does not host the keyspace knows no role.
+    if (isOwn && !this.#origin && (role || (reply.status !== 421 && reply.status < 500))) {
+      [this.#origin, this.#originEpoch] = [primaries[0], epoch];
+    }
+    if (!id || !this.#origin || epoch < this.#newestEpoch) return;
+    const age = epoch - this.#originEpoch;
+    if (role === "primary" && (isOwn ? age > 0 : primaries[age] === this.#origin)) {
+      [this.id, this.#origin, this.#originEpoch, this.term, this.searchedTerm] = [id, id, epoch, 0, 0];
+      this.moves++;
+      for (const watch of isOwn ? [] : [...this.watches]) watch.abort();
+    } else if (!isOwn) return;
+    [this.#newestEpoch, this.#site] = [epoch, reply.header("x-kvstore-site")];
   }
 
   learn(address: string, useTls: boolean): void {

@@ -196,6 +196,7 @@ export class Failover {
     if (result instanceof Retry) return this.#note(attempt, result);
     call.sent = attempt.sent;
     call.storeRevision = Number(outcome.reply.header("x-kvstore-revision"));
+    call.isFromStandby = outcome.reply.header("x-kvstore-site")?.startsWith("standby ");
     if (isCheap(call)) caller.cluster.latencyMs = performance.now() - attempt.sent;
     if (call.attempts! > 1 && !this.#isNear) caller.cluster.promote(attempt.server);
     if (!(result instanceof KvstoreError) || result.code === "not_found") caller.noteSuccess(call);
@@ -265,6 +266,10 @@ export class Failover {
     const { cluster, session } = this.caller, { message, code } = error, isRejected = status === 401 && token && session;
     for (const { api_address = "" } of error.hosts ?? []) cluster.learn(api_address, server.startsWith("https:"));
     this.#doubt(mayHaveHappened(error));
+    if (code === "wrong_cluster" && cluster.moves) { // the request named the cluster that the client has left
+      this.#untried.unshift(server);
+      return new Retry(message, code);
+    }
     if (error.retryable || mayHaveHappened(error) || (isRejected && session.replace(token, this.call))) return new Retry(message, code);
     const cause = errorOf(error, status);
     // The file may be about to change.

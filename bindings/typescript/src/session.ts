@@ -1,7 +1,6 @@
 import { type Call, LOGIN, post, unavailable } from "./call.js";
 import type { Caller } from "./caller.js";
 import { UnauthenticatedError } from "./errors.js";
-import { Failover } from "./failover.js";
 import type { Secret } from "./options.js";
 import { msUntil, pause, until } from "./signals.js";
 
@@ -59,7 +58,7 @@ export class Session {
 
   async #logIn({ lane, lingers, timeoutMs, deadline }: Partial<Call>): Promise<string> {
     const password = this.secret.text(0), call = post(LOGIN, { user: this.user, password }, { lane, lingers, timeoutMs, deadline });
-    const session = await new Failover(this.caller, call).run<{ token: string; ttl_ms: number }>().catch((error) => {
+    const session = await this.caller.sites.run<{ token: string; ttl_ms: number }>(call).catch((error) => {
       if (error instanceof UnauthenticatedError) this.#rejectedPassword = password;
       throw error;
     });

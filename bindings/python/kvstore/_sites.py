@@ -1,0 +1,116 @@
+"""Takes a call from a standby to its primary.  See "Two sites" in docs/client-rules.md."""
+import threading
+from contextlib import suppress
+from enum import IntEnum
+from math import inf
+from time import monotonic
+from typing import TYPE_CHECKING, Any
+
+from ._attempts import Attempts, unavailable
+from ._call import Call, header
+from ._cluster import site_of
+from ._errors import KvstoreError, UnauthenticatedError
+from ._http import Server
+from ._runtime import backoff
+from ._scope import Lane, Scope, Signal
+
+if TYPE_CHECKING:
+    from ._caller import Caller
+
+SEARCH_TIMEOUT, SEARCH_INTERVAL = 2, 5
+
+
+class _Found(IntEnum):
+    """What the servers say if none is a new primary.  Later values take precedence."""
+
+    ONLY_OWN = 0
+    UNKNOWN = 1
+    SWITCHING = 2
+
+
+class _Search:
+    def __init__(self, servers: list[Server], moves: int) -> None:
+        self.started, self.moves, self.done = monotonic(), moves, Signal()
+        self.found, self.pending = dict.fromkeys(servers, _Found.UNKNOWN), set(servers)
+
+    def result(self) -> _Found:
+        return max(self.found.values())
+
+
+class Sites:
+    def __init__(self, caller: "Caller") -> None:
+        self._caller, self._cluster, self._mutex = caller, caller.cluster, threading.RLock()
+        self._latest: _Search | None = None
+
+    async def run(self, call: Call, scope: Scope, seeks_leader: bool = False) -> Any:
+        while True:
+            moves, call.is_from_standby = self._cluster.moves, False
+            try:
+                result = await Attempts(self._caller, call, scope, seeks_leader).run()
+            except KvstoreError as error:
+                is_about_site = error.code in ("standby", "wrong_cluster") or isinstance(error, UnauthenticatedError)
+                refusal = str(error) if error.code == "standby" else ""
+                if not ((call.is_from_standby or is_about_site) and await self._repeats(call, scope, moves, refusal)):
+                    raise
+            else:
+                if not (call.is_from_standby and await self._discards(result, call, scope, moves)):
+                    return result
+            call.may_log_in_again, seeks_leader = True, False  # a session belongs to one cluster
+
+    async def _discards(self, result: Any, call: Call, scope: Scope, moves: int) -> bool:
+        if call.is_write:  # a batch reports the refusal for each operation
+            errors = [each.get("error", {}) for each in result.get("results", ())]
+            refusals = [error["message"] for error in errors if error.get("code") == "standby"]
+            call.may_have_happened |= 0 < len(refusals) < len(errors)
+            return bool(refusals) and await self._repeats(call, scope, moves, refusals[0])
+        discards = True
+        try:
+            return (discards := await self._repeats(call, scope, moves, ""))
+        finally:
+            if discards and call.streams:
+                result.close()
+
+    async def _repeats(self, call: Call, scope: Scope, moves: int, refusal: str) -> bool:
+        """Returns True if the client has moved, or if the call has waited for a switch."""
+        if self._cluster.moves == moves and call.is_from_standby and not self._caller.settings.cluster:
+            found = await self._search(call, scope, moves, bool(refusal))
+            waits = refusal and found >= (_Found.UNKNOWN if scope.lane == Lane.RENEWAL else _Found.SWITCHING)
+            if waits and self._cluster.moves == moves:
+                call.failure = unavailable(scope, f"{refusal}; no other site has taken over yet: see 'mirror status'")
+                await self._caller.runtime.sleep(scope, min(call.deadline, monotonic() + backoff(call.attempts - 1)))
+                return True
+        return self._cluster.moves != moves
+
+    async def _search(self, call: Call, scope: Scope, moves: int, is_refused: bool) -> _Found:
+        """Asks all servers for their cluster.  Calls share a search that began after their requests."""
+        runtime, until = self._caller.runtime, (monotonic() + call.deadline) / 2
+        while True:
+            with self._mutex:
+                search, now = self._latest, monotonic()
+                if search and search.moves != moves:
+                    search = None
+                if search and (search.done.is_set or now >= search.started + SEARCH_TIMEOUT):
+                    validity = 0 if is_refused else (inf, SEARCH_INTERVAL, 0)[search.result()]
+                    if search.started + validity >= call.sent:
+                        return search.result()
+                    search = None
+                servers = [] if search else self._cluster.servers
+                search = self._latest = search or _Search(servers, moves)
+            for server in servers:
+                runtime.spawn(self._ask(server, search), may_block=True)
+            await runtime.sleep(scope, min(until, search.started + SEARCH_TIMEOUT), search.done)
+            if self._cluster.moves != moves or monotonic() >= until:
+                return search.result()
+
+    async def _ask(self, server: Server, search: _Search) -> None:
+        cluster = self._cluster
+        with suppress(KvstoreError, OSError, ValueError):
+            response = await cluster.health(server, self._caller.lingering, SEARCH_TIMEOUT, header("X-Kvstore-Cluster", cluster.id))
+            its_id, (role, _, primaries) = response.headers.get(b"X-Kvstore-Cluster"), site_of(response)
+            if its_id and cluster.observe(response):
+                search.found[server] = _Found.ONLY_OWN
+            elif its_id and role == "standby" and primaries[0] in (cluster.id, its_id.decode("latin1")):
+                search.found[server] = _Found.SWITCHING
+        search.pending.discard(server)
+        if not search.pending or cluster.moves != search.moves:
+            search.done.set()
