@@ -116,6 +116,15 @@ def test_a_retry_and_further_switches():
         clients.call("unlock", returns=True)
 
 
+def test_an_idle_client_follows_two_switches():
+    with Cluster() as east, Cluster() as west, Cluster() as north, Clients(east, north) as clients:
+        clients.call("put", value="old")
+        for source, target in (east, west), (west, north):
+            copy_once(source, target)
+            mirror("switch", source, target)
+        clients.call("put", value="new")
+
+
 def test_concurrent_writes_happen_once():
     with Cluster() as east, Cluster() as west, Mirror(east, west), Clients(west, east, timeout=30) as clients:
         await_copy(east, west)

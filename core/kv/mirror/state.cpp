@@ -77,7 +77,12 @@ Status MirrorState::check_writable() const {
 }
 
 Strings MirrorState::predecessors() const {
-  return promotion == Promotion::kSwitch ? Strings{peer.id} : Strings();
+  if (promotion != Promotion::kSwitch) return {};
+  Strings ids{peer.id};
+  // The last two timelines are its own and the peer's.
+  for (size_t i = lineage.size(); i > 2 && lineage[i - 2].cause == Timeline::Cause::kSwitch; i--)
+    ids.push_back(lineage[i - 3].cluster_id);
+  return ids;
 }
 
 std::string MirrorState::site_text(bool with_predecessors) const {
