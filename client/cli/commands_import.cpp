@@ -146,12 +146,9 @@ class ImportWriter {
   }
 
   void preview(const std::string& key, bool exists) {
-    if (deletes_ && !exists) return;
-    ++(exists && keep_existing_ ? kept_ : written_);
-    const char* action = deletes_         ? "delete "
-                         : !exists        ? "create "
-                         : keep_existing_ ? "keep   "
-                                          : "replace";
+    if (exists || !deletes_) ++(exists && keep_existing_ ? kept_ : written_);
+    const char* action = !exists ? "create " : keep_existing_ ? "keep   " : "replace";
+    if (deletes_) action = exists ? "delete " : "absent ";
     if (preview_ != nullptr) *preview_ << action << "  " << escape(key) << '\n';
   }
 

@@ -217,13 +217,19 @@ bool confirm_promotion(const Options& options, const kv::MirrorStatus& status, I
     io.err << "Writes of the last " << seconds_text(status.report.lag_ms + status.report_age_ms)
            << " may be missing, and clients must read again.\n";
     if (!has_running_mirror(status) || !status.peer.prefixes.empty()) {
-      io.err
-          << "No mirror will stop the source from accepting writes. Keep clients away from it.\n";
+      io.err << (status.peer.prefixes.empty()
+                     ? "The source accepts writes until a mirror reaches it."
+                     : "No mirror will stop the source from accepting writes.")
+             << " Keep clients away from it.\n";
     } else if (status.report.error.empty()) {
       io.err << "The source may still be working. 'mirror switch' would lose nothing.\n";
     }
   } else {
     io.err << "Any writes that its successor has accepted will be missing.\n";
+  }
+  if (!options.mirror.detaches && status.feature_level < kv::kLineageLevel) {
+    io.err << "Below feature level " << kv::kLineageLevel
+           << ", a restored source or another promoted standby may issue the same revisions.\n";
   }
   return options.mirror.is_confirmed || confirm("Promote it?", io);
 }
@@ -387,7 +393,7 @@ void add_mirror_commands(CLI::App& app, Options& options) {
       ->allow_extra_args(false)
       ->type_name("URL[,URL]");
   rejoin.add_flag("--force", options.force,
-                  "Accept a cluster that was promoted in place of --from, or is unrelated to it");
+                  "Undo a promotion, or accept a detached or unrelated cluster");
   rejoin
       .add_option("--output", options.output,
                   "New file for the lost writes, in the format of import")

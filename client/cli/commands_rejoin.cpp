@@ -10,6 +10,7 @@
 #include "commands_mirror.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
+#include "kv/mirror/roles.hpp"
 #include "lost_writes.hpp"
 
 namespace kvstore::cli {
@@ -29,6 +30,12 @@ std::string objection_text(Objection objection, const kv::MirrorSide& primary,
     return fmt::format(
         "{}, and is a standby of {}: pass the primary as --from, or promote it first", fact,
         primary.peer.address);
+  }
+  if (objection == Objection::kDetached) {
+    return fmt::format(
+        "{}, and one is a detached copy. With --force, all data of {} is replaced, and the clients "
+        "of {} may have to read again. After a drill, use a new cluster as the standby instead",
+        fact, former.address, primary.address);
   }
   if (objection == Objection::kSwapped) {
     return fmt::format(
@@ -60,8 +67,16 @@ class Rejoin {
     for (Former& former : formers_) {
       if (mirror::Failure failed = fence(former.side)) return failed;
     }
+    // A standby's files may have older values than those of its primary.
+    std::ranges::stable_sort(formers_, {},
+                             [](const Former& one) { return one.side.status().head.revision; });
     for (Former& former : formers_) {
       if (mirror::Failure failed = make_standby(former)) return failed;
+    }
+    if (!imports_.empty()) {
+      io_.out << "To repeat the lost writes, run these on the primary in this order. They also "
+                 "replace newer values, so try --dry-run first.\n"
+              << imports_;
     }
     return std::nullopt;
   }
@@ -90,6 +105,7 @@ class Rejoin {
     if (objection == Objection::kDone) return local_error(objection_text(objection, primary, its));
     if (objection != Objection::kNone)
       return mirror::refusal(objection_text(objection, primary, its));
+    if (mirror::Failure failed = check_permission(*side)) return failed;
     const bool own_rules = primary.has_peer(its)
                                ? primary.peer.own_rules
                                : its.peer.own_rules || (its.auth_on && !primary.auth_on);
@@ -146,9 +162,15 @@ class Rejoin {
     const client::Result<LostWrites> lost =
         save_lost_writes(primary_, planned_, former.side, shared, former.path);
     if (!lost) return lost.error();
+    const bool replaces = lost->revision == 0 || kv::plan_rejoin(primary, its, true).replaces;
+    // Only the keys may have shown that the histories differ.
+    if (replaces && primary.is_primary() &&
+        !kv::check_replaceable(its.head.revision, primary.head.revision).ok()) {
+      const kv::PromoteStep raise{primary.version, kv::Promotion::kFailover, {}, its.head.revision};
+      if (mirror::Failure failed = promote(raise, former.side)) return failed;
+    }
     kv::FollowStep step = kv::follow_step(primary, its, primary.as_peer({}, former.own_rules));
-    step.force = kv::plan_rejoin(primary, its, /*force=*/true).replaces || lost->puts != 0 ||
-                 lost->revision == 0;
+    step.force = replaces;
     if (mirror::Failure failed = former.side.cluster().take(step)) return failed;
     print(former, *lost);
     return std::nullopt;
@@ -159,6 +181,17 @@ class Rejoin {
     if (lost.revision == 0) {
       io_.err << "Warning: it is unknown where the histories parted. The file has every key that "
                  "differs, including outdated ones, and no deletions.\n";
+    }
+    if (!lost.has_history && !lost.deletions.empty()) {
+      io_.err << "Warning: " << address
+              << " has compacted its history, so its deletions are inferred from the keys that it "
+                 "lacks.\n";
+    }
+    if (lost.older_keys != 0) {
+      io_.err << fmt::format(
+          "Only {} has {} of the common history, which the primary has probably deleted since: see "
+          "{}.older\n",
+          address, count_text(lost.older_keys, "key"), path);
     }
     if (lost.has_rules) {
       io_.err << "Warning: users, roles or quotas may have changed on " << address
@@ -173,8 +206,10 @@ class Rejoin {
     }
     io_.out << fmt::format("Written after revision {}: {}, saved in {}\n", lost.revision,
                            count_text(lost.puts, "key"), path);
+    if (lost.puts != 0) imports_ += fmt::format("  kvstore-client import {}\n", path);
     if (!lost.deletions.empty()) {
-      io_.out << fmt::format("Deleted: {}, listed in {}.deleted for 'import --delete'\n",
+      imports_ += fmt::format("  kvstore-client import --delete {}.deleted\n", path);
+      io_.out << fmt::format("Deleted: {}, listed in {}.deleted\n",
                              count_text(lost.deletions.size(), "key"), path);
     }
     io_.out << fmt::format(
@@ -188,6 +223,7 @@ class Rejoin {
   mirror::Side primary_;
   const kv::MirrorSide planned_;  // the primary's status at the start
   std::vector<Former> formers_;
+  std::string imports_;  // one command on each line
 };
 
 }  // namespace

@@ -22,6 +22,7 @@ constexpr int kImportDepthMax = 8;
 constexpr const char* kHowToExport =
     "exports come from kvstore-client list --all --format json, consul kv export, or etcdctl get "
     "--prefix \"\" -w json";
+constexpr const char* kHowToList = R"(--delete needs one {"key":"NAME"} on each line)";
 
 bool is_one_of(std::string_view name, std::initializer_list<std::string_view> names) {
   return std::ranges::count(names, name) != 0;
@@ -183,7 +184,9 @@ class ImportReader::Parser final : public nlohmann::json_sax<Json> {
     const bool is_unknown = dialect_ == Dialect::kUnknown && reader_.entries_ == 0;
     return fail(buffer_.position().text() + ": " +
                 sdk::explain_json_error("the file", buffer_.head(), buffer_.recent(), e.what()) +
-                (is_unknown ? std::string("; ") + kHowToExport : ""));
+                (is_unknown
+                     ? std::string("; ") + (reader_.rules_.is_key_list ? kHowToList : kHowToExport)
+                     : ""));
   }
 
  private:

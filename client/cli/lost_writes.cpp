@@ -52,29 +52,66 @@ mirror::Failure save_deletions(const std::set<std::string>& keys, const std::str
   return problem ? mirror::refusal(*problem) : mirror::Failure();
 }
 
+// An export that appears only once it is complete.  Lifecycle: add(), then commit().
+class ExportFile {
+ public:
+  explicit ExportFile(const std::string& path) : file_(path, path + ".part") {}
+
+  void add(const client::Item& item) {
+    writer_.add(item);
+    flush();
+  }
+  mirror::Failure commit() {
+    writer_.finish(/*complete=*/true);
+    flush();
+    if (!problem_) problem_ = file_.commit(/*replace=*/false);
+    return problem_ ? mirror::refusal(*problem_) : mirror::Failure();
+  }
+  uint64_t keys() const { return writer_.keys(); }
+
+ private:
+  void flush() {
+    if (!problem_) problem_ = file_.write(lines_.view());
+    lines_.str({});
+  }
+
+  DurableOutput file_;
+  std::optional<std::string> problem_ = file_.open();
+  std::ostringstream lines_;
+  ExportWriter writer_{lines_};
+};
+
 // Compares the current keys of the former primary with those of the primary, so it needs no
 // history.
 //
-// Lifecycle: call is_lost() for each of the former's keys in order, and then finish().
+// Lifecycle: call judge() for each of the former's keys in order, and then finish().
 class KeyComparison {
  public:
+  enum class Key : uint8_t { kCopied, kLost, kOlder };
+
   KeyComparison(mirror::Side* primary, LostWrites* lost)
       : digests_(&primary->source(), {}), its_(digests_.next()), lost_(*lost) {}
 
-  bool is_lost(const client::Item& item) {
+  Key judge(const client::Item& item) {
     while (has_key() && (*its_)->key < item.key) skip_missing();
-    bool differs = item.mod_revision > lost_.revision;
-    if (!has_key() || (*its_)->key != item.key) return differs;
-    if (const kv::KeyChange& its = **its_; differs || its.revision <= lost_.revision)
-      differs = its.revision != item.mod_revision || its.value != kv::digest_of_value(item.value);
+    const bool is_newer = item.mod_revision > lost_.revision;
+    if (!has_key() || (*its_)->key != item.key)
+      return is_newer ? Key::kLost : lost_.is_proven ? Key::kCopied : Key::kOlder;
+    const kv::KeyChange& its = **its_;
+    const bool is_equal =
+        its.revision == item.mod_revision && its.value == kv::digest_of_value(item.value);
+    if (!is_equal && !is_newer && its.revision <= lost_.revision) contradicts_ = true;
     its_ = digests_.next();
-    return differs;
+    return is_newer && !is_equal ? Key::kLost : Key::kCopied;
   }
 
   mirror::Failure finish() {
     while (has_key()) skip_missing();
     return mirror::failure_of(its_);
   }
+  // Returns true if the histories must have parted earlier, as they do after a start from old
+  // disks.
+  bool contradicts() const { return contradicts_; }
 
  private:
   bool has_key() const { return its_ && *its_ != nullptr; }
@@ -83,48 +120,49 @@ class KeyComparison {
   void skip_missing() {
     const kv::KeyChange& its = **its_;
     if (its.create_revision <= lost_.revision && its.lease == 0 && its.ttl_ms == 0 &&
-        !its.key.starts_with(backup::kStatusPrefix))
-      lost_.deletions.emplace(its.key);
+        !its.key.starts_with(backup::kStatusPrefix)) {
+      if (!lost_.has_history) lost_.deletions.emplace(its.key);
+      if (!lost_.is_proven && !lost_.deletions.contains(std::string(its.key))) contradicts_ = true;
+    }
     its_ = digests_.next();
   }
 
   mirror::Digests digests_;
   client::Result<const kv::KeyChange*> its_;  // the primary's next key
   LostWrites& lost_;
+  bool contradicts_ = false;
 };
 
-// Also finds the deletions that the history no longer has.
-mirror::Failure save_puts(mirror::Side& primary, mirror::Side& former, const std::string& path,
-                          LostWrites* lost) {
-  DurableOutput file(path, path + ".part");
-  std::optional<std::string> problem = file.open();
-  if (problem) return mirror::refusal(*problem);
-  std::ostringstream lines;
-  ExportWriter writer(lines);
+// Also finds the deletions that the history no longer has.  Returns false, and saves nothing, if
+// the keys contradict `lost->revision`.
+client::Result<bool> save_puts(mirror::Side& primary, mirror::Side& former, const std::string& path,
+                               LostWrites* lost) {
+  ExportFile puts(path), older(path + ".older");
   KeyComparison comparison(&primary, lost);
   client::ListOptions all;
   all.limit = 0;
   const auto listed = former.cluster().client().stream(all, [&](const client::Item& item) {
+    using enum KeyComparison::Key;
     lost->deletions.erase(item.key);  // a compaction may have cut the feed short
-    if (!comparison.is_lost(item) || item.key.starts_with(backup::kStatusPrefix)) return true;
-    writer.add(item);
-    problem = file.write(lines.view());
-    lines.str({});
-    return !problem;
+    const KeyComparison::Key kind = comparison.judge(item);
+    if (kind != kCopied && !item.key.starts_with(backup::kStatusPrefix))
+      (kind == kLost ? puts : older).add(item);
+    return true;
   });
-  if (!listed) return problem ? mirror::refusal(*problem) : listed.error();
-  if (mirror::Failure failed = comparison.finish()) return failed;
-  writer.finish(/*complete=*/true);
-  lost->puts = writer.keys();
-  problem = file.write(lines.view());
-  if (!problem) problem = file.commit(/*replace=*/false);
-  return problem ? mirror::refusal(*problem) : mirror::Failure();
+  mirror::Failure failed = listed ? comparison.finish() : listed.error();
+  if (!failed && comparison.contradicts()) return false;
+  lost->puts = puts.keys();
+  lost->older_keys = older.keys();
+  if (!failed) failed = puts.commit();
+  if (!failed && older.keys() != 0) failed = older.commit();
+  if (failed) return *failed;
+  return true;
 }
 
 }  // namespace
 
 mirror::Failure check_lost_writes_path(const std::string& path) {
-  for (const std::string& name : {path, path + ".deleted"}) {
+  for (const std::string& name : {path, path + ".deleted", path + ".older"}) {
     std::error_code ignored;
     if (std::filesystem::exists(name, ignored))
       return mirror::refusal(name + " already exists: choose another --output");
@@ -143,7 +181,8 @@ client::Result<LostWrites> save_lost_writes(mirror::Side& primary, const kv::Mir
       (lost.revision == left.revision || lost.revision == 0)) {
     // The feed checks the time of that revision, which tells more than the lineages.
     const auto page = former.cluster().ask(kv::FeedQuery{left});
-    if (page && left.time_ms != 0) lost.revision = left.revision;
+    lost.is_proven = page && left.time_ms != 0;
+    if (lost.is_proven) lost.revision = left.revision;
     if (!page && page.error().code == "mirror_diverged") lost.revision = 0;
     lost.has_rules = !planned.peer.own_rules && has_changed_rules(former, planned.position);
   } else {
@@ -151,7 +190,14 @@ client::Result<LostWrites> save_lost_writes(mirror::Side& primary, const kv::Mir
                      has_changed_rules(former, {.events = former.status().oldest_event});
   }
   mirror::Failure failed = lost.revision != 0 ? find_deletions(former, &lost) : mirror::Failure();
-  if (!failed || failed->code == "compacted") failed = save_puts(primary, former, path, &lost);
+  if (failed && failed->code != "compacted") return *failed;
+  lost.has_history = !failed;
+  client::Result<bool> saved = save_puts(primary, former, path, &lost);
+  if (saved && !*saved) {
+    lost = {.has_rules = lost.has_rules};
+    saved = save_puts(primary, former, path, &lost);
+  }
+  failed = mirror::failure_of(saved);
   if (!failed && !lost.deletions.empty())
     failed = save_deletions(lost.deletions, path + ".deleted");
   if (failed) return *failed;

@@ -55,22 +55,11 @@ Error taken_over(const Side& from, const Side& to) {
           : "pass it as --from, and a new cluster as --to"));
 }
 
-// 'auth on' refuses an open Raft port too.  If the source has one, that risk was accepted.
-Failure check_turning_auth_on(const kv::MirrorSide& source, const kv::MirrorSide& target,
-                              const RunOptions& options) {
-  const client::ClientOptions& given = options.to.client;
-  if (given.user.empty() && given.token.empty() && given.tls.cert_file.empty()) {
-    return refusal(
-        "the source has auth on, and so will the standby: pass --to-user root and "
-        "--to-password-file with the source's password");
-  }
-  if (target.auth_on || !target.has_open_raft_port || target.allows_plaintext ||
-      source.has_open_raft_port || options.allows_open_raft_port)
-    return std::nullopt;
-  return refusal(fmt::format(
-      "the source has auth on, but anyone who can reach the Raft port of {} could bypass it: set "
-      "tls.peers to 'required' there. To accept the risk, pass --allow-open-raft-port",
-      target.address));
+// After a rejoin, a mirror can be left between two standbys that have other sources.
+bool is_left_over(const kv::MirrorSide& from, const kv::MirrorSide& to) {
+  const kv::Fork fork = kv::find_fork(from.peer_lineage, to.peer_lineage);
+  return from.follows() && to.follows() && !to.has_peer(from) && fork.is_known &&
+         fork.first.empty() && kv::distance_of(fork.second) <= kv::Timeline::Cause::kFailover;
 }
 
 }  // namespace
@@ -82,6 +71,11 @@ client::Result<Pairing> pair_sides(Side& from, Side& to, const RunOptions& optio
     return refusal("the source is itself a copy of the target, so the mirror would form a circle");
   if (action == Action::kTakenOver) return taken_over(from, to);
   if (action == Action::kStart && !options.force) {
+    if (is_left_over(from.status(), to.status())) {
+      return refusal(fmt::format(
+          "{} follows {}, and {} follows {}, so this mirror is not needed: run one for each pair",
+          from.address(), from.status().peer.address, to.address(), to.status().peer.address));
+    }
     const client::Result<bool> is_free =
         to.has_left(from, Promotion::kDetach) ? false : is_unused(to);
     if (!is_free) return is_free.error();
@@ -97,9 +91,15 @@ client::Result<kv::FollowStep> first_step(const Pairing& pairing, const RunOptio
   // The rules of a source without auth would leave a secured target without its users.
   const bool own_rules = !options.prefixes.empty() || (target.status().auth_on && !its.auth_on) ||
                          (moves && target.status().peer.own_rules);
-  if (its.auth_on && !own_rules) {
-    if (Failure failed = check_turning_auth_on(its, target.status(), options)) return *failed;
+  const client::ClientOptions& given = options.to.client;
+  if (its.auth_on && !own_rules && given.user.empty() && given.token.empty() &&
+      given.tls.cert_file.empty()) {
+    return refusal(
+        "the source has auth on, and so will the standby: pass --to-user root and "
+        "--to-password-file with the source's password");
   }
+  if (Failure failed = own_rules ? Failure() : check_raft_port(source, target, options))
+    return *failed;
   if (its.feature_level > target.status().feature_level) {
     return refusal(
         fmt::format("the source has feature level {}, and the target only {}: upgrade "
@@ -112,6 +112,17 @@ client::Result<kv::FollowStep> first_step(const Pairing& pairing, const RunOptio
   // An etcd that was created again has the same id, so two copies need not have the same history.
   if (its.is_etcd && !step.lineage.empty()) step.lineage.back().time_ms = backup::unix_time_ms();
   return step;
+}
+
+Failure check_raft_port(const Side& source, const Side& target, const RunOptions& options) {
+  const kv::MirrorSide& its = target.status();
+  if (!source.status().auth_on || its.auth_on || !its.has_open_raft_port || its.allows_plaintext ||
+      options.allows_open_raft_port)
+    return std::nullopt;
+  return refusal(fmt::format(
+      "the source has auth on, but anyone who can reach the Raft port of {} could bypass it: set "
+      "tls.peers to 'required' there. To accept the risk, pass --allow-open-raft-port",
+      its.address));
 }
 
 Error diverged(const Side& source, const Side& standby) {

@@ -18,6 +18,9 @@ client::Result<Pairing> pair_sides(Side& from, Side& to, const RunOptions& optio
 // Returns the step that makes the target a new standby of the source, or the refusal.
 client::Result<kv::FollowStep> first_step(const Pairing& pairing, const RunOptions& options);
 
+// Fails if a first base would turn auth on where 'auth on' refuses to.
+Failure check_raft_port(const Side& source, const Side& target, const RunOptions& options);
+
 // Returns the refusal for a standby whose source has left their common history.
 Error diverged(const Side& source, const Side& standby);
 

@@ -190,7 +190,7 @@ class Runner {
     if (status.role == kv::MirrorRole::kStandby && !std::exchange(needs_base_, false)) {
       if (Failure failed = recheck_divergence(source, standby)) return *failed;
       if (const std::string risk = warning_of_raft_port(standby);
-          !risk.empty() && !std::exchange(options_.allows_open_raft_port, true))
+          !risk.empty() && !options_.allows_open_raft_port && !std::exchange(has_warned_, true))
         monitor_.set_activity("warning: " + risk);
       monitor_.set_activity("copying changes " + route);
       Error error = pump(source, standby, cancel_, &monitor_);
@@ -200,6 +200,9 @@ class Runner {
       if (!needs_base_) return error;
       monitor_.set_activity("the standby needs a new base: " + error.message);
       return look_again();
+    }
+    if (status.role == kv::MirrorRole::kCopying && !status.peer.own_rules) {
+      if (Failure failed = check_raft_port(source, standby, options_)) return *failed;
     }
     if (Failure failed = source.source().check_base(standby.cluster())) {
       if (failed->code == "mirror_diverged") monitor_.has_diverged = true;
@@ -259,6 +262,10 @@ class Runner {
                      "'mirror rejoin' to save its keys and make it a standby");
     }
     const bool is_fenced = status.role == kv::MirrorRole::kFenced;
+    const kv::Fork fork = kv::find_fork(primary.status().lineage, status.peer_lineage);
+    if (is_fenced && primary.status().is_primary() && !former.has_peer(primary) &&
+        kv::distance_of(fork.second) >= kv::Timeline::Cause::kFailover)
+      return waiting(both_promoted(primary.address(), status.peer.address));
     return waiting(fmt::format(
         "{}{} was promoted, so {} refuses writes: run 'mirror rejoin' to make it a standby",
         is_fenced && !status.peer.upstream.empty() ? "a cluster upstream of " : "",
@@ -293,6 +300,7 @@ class Runner {
   bool needs_base_ = false;
   client::CredentialGrace grace_;
   bool has_reached_both_ = false;
+  bool has_warned_ = false;  // of an open Raft port
   bool lacks_space_ = false;
   std::optional<uint64_t> rivals_report_ms_;
 

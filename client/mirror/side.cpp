@@ -69,7 +69,7 @@ Failure Side::refresh() {
     Error wrong =
         refusal(address() +
                 " does not serve mirrors: --from and --to need the HTTP port of a current "
-                "kvstore, by default 8081");
+                "kvstore, by default 8081. For etcd, use --from-etcd");
     if (error.code == "http_404") wrong.code = error.code;
     return wrong;
   }
@@ -93,6 +93,12 @@ Failure refresh_both(Side& first, Side& second) {
   }
 }
 
+std::string both_promoted(const std::string& first, const std::string& second) {
+  return fmt::format(
+      "{} and {} were both promoted: choose one, and pass it to 'mirror rejoin' as --from", first,
+      second);
+}
+
 Failure check_no_failover(const Side& first, const Side& second) {
   if (first.follows(second) || second.follows(first)) return std::nullopt;
   const kv::Fork fork = kv::find_fork(first.status().lineage, second.status().lineage);
@@ -101,7 +107,9 @@ Failure check_no_failover(const Side& first, const Side& second) {
            (side.has_left(other, kv::Promotion::kFailover) && !other.status().follows());
   };
   const bool is_first = has_failed_over(first, second, fork.first);
-  if (!is_first && !has_failed_over(second, first, fork.second)) return std::nullopt;
+  const bool is_second = has_failed_over(second, first, fork.second);
+  if (!is_first && !is_second) return std::nullopt;
+  if (is_first && is_second) return refusal(both_promoted(first.address(), second.address()));
   const Side& former = is_first ? second : first;
   return refusal(fmt::format("{} was promoted in place of {}, so their histories differ{}",
                              (is_first ? first : second).address(), former.address(),
@@ -109,13 +117,30 @@ Failure check_no_failover(const Side& first, const Side& second) {
 }
 
 Failure check_can_write(const Side& source, Side& standby) {
+  constexpr std::chrono::seconds kNodeTimeout{2};
   // The leader refuses this while a disk is nearly full.  No store has the version.
   Failure failed = standby.cluster().take(kv::ApplyStep{UINT64_MAX});
   if (failed && failed->code != "mirror_changed") return failed;
-  const client::Result<kv::MirrorStatus> status = standby.cluster().status();
+  // Each node has its own quota, and any of them may lead.
+  SideOptions one = standby.options();
+  one.client.timeout = kNodeTimeout;
+  client::Result<kv::MirrorStatus> status = standby.cluster().status();
   if (!status) return status.error();
-  if (status->put_error.empty() || !source.status().put_error.empty()) return std::nullopt;
+  for (const std::string& server : standby.options().client.servers) {
+    if (!status->put_error.empty() || standby.options().client.servers.size() == 1) break;
+    one.client.servers = {server};
+    if (const auto node = Side::open(one); node && !node->status().put_error.empty())
+      status->put_error = fmt::format("at {}, {}", server, node->status().put_error);
+  }
+  if (status->put_error.empty() || status->put_error == source.status().put_error)
+    return std::nullopt;
   return refusal(status->put_error, "no_space");
+}
+
+Failure check_permission(Side& side) {
+  // No store has this version, so nothing changes.
+  Failure failed = side.cluster().take(kv::ReportStep{UINT64_MAX});
+  return failed && failed->code == "mirror_changed" ? std::nullopt : failed;
 }
 
 Failure promote_at(Side& standby, const kv::FeedPosition& position) {

@@ -62,9 +62,13 @@ class Side {
 // on both sides.
 Failure refresh_both(Side& first, Side& second);
 
+// Returns the advice for two rival primaries with these addresses.
+std::string both_promoted(const std::string& first, const std::string& second);
 // Fails if one side was promoted in place of the other, which has not rejoined.
 Failure check_no_failover(const Side& first, const Side& second);
 
+// Fails unless the caller may send steps.
+Failure check_permission(Side& side);
 // Fails with "no_space" if the standby would refuse puts that its source accepts.
 Failure check_can_write(const Side& source, Side& standby);
 // Makes `standby` the primary if it has reached `position`.

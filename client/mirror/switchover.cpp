@@ -1,5 +1,7 @@
 #include "mirror/switchover.hpp"
 
+#include <algorithm>
+
 #include <fmt/format.h>
 
 #include "mirror/etcd_switch.hpp"
@@ -14,6 +16,11 @@ constexpr int kCatchUpRounds = 2;
 Failure check_switch(const Side& from, const Side& to) {
   const kv::MirrorStatus& source = from.status();
   if (Failure failed = check_no_failover(from, to)) return failed;
+  if (!to.follows(from) && std::ranges::count(to.status().peer.upstream, source.cluster_id) != 0 &&
+      to.status().follows()) {
+    return refusal(fmt::format("{} is not a standby of {} itself: switch to {} first", to.address(),
+                               from.address(), to.status().peer.address));
+  }
   if (!to.follows(from)) {
     return refusal(fmt::format("{} is not a standby of {}: {}", to.address(), from.address(),
                                from.follows(to) ? "it is its source, so exchange --from and --to"
@@ -31,12 +38,6 @@ Failure check_switch(const Side& from, const Side& to) {
     return refusal(
         fmt::format("{} is not the primary: see {}", from.address(), source.peer.address));
   return std::nullopt;
-}
-
-// Fails unless the caller may send steps.  No store has this version, so nothing changes.
-Failure check_permission(Side& side) {
-  Failure failed = side.cluster().take(kv::ReportStep{UINT64_MAX});
-  return failed && failed->code == "mirror_changed" ? std::nullopt : failed;
 }
 
 Failure switch_kvstore(Side& from, Side& to, const Log& log) {
@@ -100,6 +101,9 @@ Failure switch_over(Side& from, Side& to, std::chrono::milliseconds patience, co
     failed = try_switch(from, to, patience, log);
   } while (failed && failed->code == "mirror_changed");
   if (!failed) warn_of_rules(from, to, log);
+  if (!failed && to.status().feature_level < kv::kLineageLevel)
+    log("Warning: older servers do not report a full quota. Check that the new primary takes "
+        "puts.");
   if (failed && failed->kind == client::ErrorKind::kUnauthenticated && !to.status().auth_on)
     failed->message += "; the copied users have turned auth on, so run this command again";
   if (failed && failed->code == "differs")

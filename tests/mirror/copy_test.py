@@ -128,7 +128,7 @@ def test_users_keys_and_quotas_follow():
         ok(node, "PUT", "/auth/roles/app", {"permissions": [{"prefix": "app/", "access": ["read", "write"]}]})
         ok(node, "PUT", "/auth/users/app", {"roles": ["app"], "password": "one"})
         put(source, "app/k")
-        with Mirror(source, standby, *flags, *as_root(source, "to", "secret")) as running:
+        with Mirror(source, standby, "--allow-open-raft-port", *flags, *as_root(source, "to", "secret")) as running:
             running.await_log("copying changes")
             standby.use(authorization=basic("root", "secret"))
 

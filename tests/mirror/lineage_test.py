@@ -3,7 +3,9 @@
 Method: real clusters.  tests/sim/mirror/lineage.cpp tries the same decisions in random schedules.
 """
 import json
+import re
 import shutil
+from pathlib import Path
 
 from harness import Cluster, equal, wait_for
 from mirrors import (Mirror, await_copy, await_equal, client, compact, copy_once, create, keys, mirror, ok, put, refusal,
@@ -61,8 +63,9 @@ def test_the_mirrors_of_a_chain_stop_the_old_primary():
             await_role(a, "fenced")
         equal(status(a)["peer"]["address"], urls(c))
         refused("exchange --from and --to", "rejoin", a, c, f"--output={a.dir}/lost")
-        equal(rejoin(c, a, "--also", urls(b)), (["in-a", "in-b"], []))
-        equal(keys_in(a.dir / "lost.2"), ["in-b"])
+        output = mirror("rejoin", c, a, "--also", urls(b), f"--output={a.dir}/lost")
+        equal([keys_in(Path(name)) for name in re.findall(r"client import (.*)", output)], [["in-b"], ["in-a", "in-b"]])
+        refused("this mirror is not needed", "run", a, b)
         for standby in a, b:
             check_copies(c, standby)
 
@@ -95,7 +98,8 @@ def test_a_standby_that_missed_a_drill_takes_over():
 def test_the_operator_prefers_the_site_of_the_drill():
     with Cluster() as a, Cluster() as b, Cluster() as c:
         miss_a_drill(a, b, c)
-        equal(rejoin(a, c), (["new"], []))
+        refused("exchange --from and --to", "rejoin", a, c, f"--output={c.dir}/lost")
+        equal(rejoin(a, c, "--force"), (["new"], []))
         assert put(a, "later")["revision"] > status(c)["head"]["revision"]
         for standby in b, c:
             check_copies(a, standby)
@@ -181,6 +185,46 @@ def test_a_primary_from_old_disks_rejoins():
         put(a, "same-revision")
         equal(rejoin(b, a), (["same-revision"], []))
         check_copies(b, a)
+
+
+def test_old_disks_that_no_lineage_shows():
+    for compacts in False, True:
+        with Cluster() as a, Cluster() as b, Cluster() as c:
+            with rolled_back(a[0]):
+                put(a, "undone")
+                copy_once(a, b)
+                copy_once(b, c)
+                promote(c)
+            put(a, "same-revision")
+            if compacts:
+                compact(a)
+                compact(a)
+                equal((rejoin(c, a)[0], keys_in(a.dir / "lost.older")), (["compacted"], ["same-revision"]))
+            else:
+                equal(rejoin(c, a), (["same-revision"], []))
+
+
+def test_a_detached_copy_disturbs_its_source_only_by_force():
+    with Cluster() as a, Cluster() as b:
+        put(a, "k")
+        copy_once(a, b)
+        promote(b, "--detach")
+        put(b, "drill")
+        for sides in (a, b), (b, a):
+            refused("detached copy", "rejoin", *sides, f"--output={a.dir}/lost")
+        equal([put(a, "k")["revision"] for _ in range(2)], [3, 4])
+        equal((rejoin(a, b), status(a)["epoch"]), ((["drill"], []), 0))
+
+
+def test_a_copy_of_a_prefix_follows_its_rejoined_source():
+    with Cluster() as a, Cluster() as b, Cluster() as part:
+        copy_once(a, b)
+        put(a, "elsewhere")
+        copy_once(a, part, "--prefix=p")
+        promote(b)
+        rejoin(b, a)
+        copy_once(b, a)
+        copy_once(a, part, "--prefix=p")
 
 
 def test_lost_deletions_are_imported():

@@ -7,8 +7,7 @@ from pathlib import Path
 
 from copy_test import FAST_LOGINS
 from harness import MIB, Cluster, Etcd, equal, wait_for
-from harness.pki import Pki
-from mirrors import Mirror, as_root, await_copy, copy_once, create, mirror, ok, put, request, status, turn_auth_on
+from mirrors import Mirror, as_root, await_copy, copy_once, create, mirror, put, request, status, turn_auth_on
 from refusals_test import refused
 from upkeep_test import limit_disk
 
@@ -20,11 +19,11 @@ def refused_switch(reason, source, target, *flags):
 
 
 def test_an_open_raft_port():
-    pki = Pki()
-    with (Cluster(pki=pki, tls=pki.user("root"), settings=FAST_LOGINS | {"auth.required": True}) as source,
-          Cluster(settings=FAST_LOGINS) as target):
-        ok(source[0], "PUT", "/auth/users/root", {"password": "secret"})
-        flags = [f"--from-tls={source.tls}", *as_root(target, "to", "secret")]
+    with Cluster(settings=FAST_LOGINS) as source, Cluster(settings=FAST_LOGINS) as target:
+        turn_auth_on(source)
+        flags = [*as_root(source, "from", "secret"), *as_root(target, "to", "secret")]
+        refused("Raft port", "run", source, target, *flags)
+        mirror("rejoin", source, target, "--force", f"--output={target.dir}/lost", *flags)
         refused("Raft port", "run", source, target, *flags)
         with Mirror(source, target, "--allow-open-raft-port", *flags) as running:
             running.await_log("copying changes")
@@ -52,7 +51,9 @@ def test_the_quota_of_a_keyspace():
 
 
 def test_the_quota_of_a_node():
-    with Etcd() as etcd, Cluster(compatibility="etcd", settings={"limits.quota_bytes": 2 * MIB}) as target:
+    target = Cluster(3, compatibility="etcd", settings={"limits.quota_bytes": 100 * MIB})
+    target[2].settings["limits.quota_bytes"] = 3 * MIB + 10_000
+    with Etcd() as etcd, target:
         for key in b"a", b"b", b"c":
             etcd.kv.Put(key=key, value=os.urandom(MIB))
         copy_once(etcd, target)

@@ -116,8 +116,13 @@ Rejoin::Objection objection_to(const MirrorSide& primary, const MirrorSide& form
       !share_a_cluster(primary.lineage, known_lineage(former)))
     return kUnrelated;
   const Fork fork = find_fork(primary.lineage, former.lineage);
-  const bool is_ancestor = fork.first.empty() && !fork.second.empty();
-  return is_ancestor && distance_of(fork.second) <= Cause::kFailover ? kSwapped : kNone;
+  const Cause its = distance_of(fork.first), formers = distance_of(fork.second);
+  if ((its == Cause::kNone && formers != Cause::kNone && formers <= Cause::kFailover) ||
+      (primary.role == MirrorRole::kFenced && is_replaced_by_failover(primary, former)))
+    return kSwapped;
+  const bool stops_original =
+      its == Cause::kDetach && formers <= Cause::kSwitch && former.is_primary();
+  return stops_original || (formers == Cause::kDetach && promotes) ? kDetached : kNone;
 }
 
 }  // namespace
@@ -153,8 +158,7 @@ Pairing pair_sides(const MirrorSide& from, const MirrorSide& to, const Strings& 
 }
 
 bool can_continue(const MirrorSide& source, const MirrorSide& standby) {
-  return source.role == MirrorRole::kCopying || !standby.has_data_of_peer() ||
-         may_include(source.lineage, standby.peer_lineage, standby.head.revision);
+  return source.role == MirrorRole::kCopying || can_follow(standby, source.lineage);
 }
 
 uint64_t shared_revision(const MirrorSide& first, const MirrorSide& second) {

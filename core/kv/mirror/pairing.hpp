@@ -57,6 +57,7 @@ struct Rejoin {
     kPrefixes,    // it is a copy of prefixes
     kNotPrimary,  // `primary` is a standby, and cannot be its source
     kSwapped,     // it was promoted in place of `primary`
+    kDetached,    // one is a detached copy, which would disturb the other
     kUnrelated,
   };
   Objection objection = Objection::kNone;
@@ -64,7 +65,7 @@ struct Rejoin {
   std::optional<PromoteStep> promotion = {};
   bool replaces = false;  // `former` has revisions of its own, so it follows only by force
 };
-// `force` overrides the last two objections.
+// `force` overrides the last three objections.
 Rejoin plan_rejoin(const MirrorSide& primary, const MirrorSide& former, bool force);
 
 // ---- Steps for `target`.  They omit the lineage if its feature level is too low.

@@ -18,6 +18,7 @@ namespace kvstore::kv {
 namespace {
 
 constexpr uint64_t kDigestReadBytesMax = 32 << 20;
+constexpr uint64_t kQuotaMarginDivisor = 20;
 
 Result<uint64_t> resolve_in(View& view, uint64_t revision) {
   const Result<Revisions> revisions = read_revisions(view);
@@ -43,9 +44,12 @@ Result<std::string> read_put_error(View& view, const MirrorState& state, uint64_
     if (!s.ok()) return s;
   }
   if (Status s = check_growth(*alarms); !s.ok()) return std::string(s.message());
-  if (quota_bytes != 0 && usage->space.bytes + machine->history_bytes >= quota_bytes) {
-    return fmt::format("its data and history fill the quota of {} bytes: raise limits.quota_bytes",
-                       quota_bytes);
+  // The first put that does not fit raises an alarm, which stops all others.
+  const uint64_t margin = state.is_primary() ? 0 : quota_bytes / kQuotaMarginDivisor;
+  if (quota_bytes != 0 && usage->space.bytes + machine->history_bytes + margin >= quota_bytes) {
+    return fmt::format(
+        "its data and history leave too little of the quota of {} bytes: raise limits.quota_bytes",
+        quota_bytes);
   }
   // Any user can read the status, so it names no prefix and no usage.
   spaces->push_back(usage->space);

@@ -73,6 +73,12 @@ Status mirror_changed() {
           Reason::kMirrorChanged};
 }
 
+bool can_follow(const MirrorState& standby, const Lineage& source) {
+  // A copy of prefixes also counts the revisions of other keys, and cannot rejoin.
+  const uint64_t revision = standby.peer.prefixes.empty() ? standby.position.revision : 0;
+  return !standby.has_data_of_peer() || may_include(source, standby.peer_lineage, revision);
+}
+
 Status check_replaceable(uint64_t own_revision, uint64_t source_revision) {
   if (source_revision > own_revision || (own_revision == 1 && source_revision == 1))
     return Status();
@@ -90,8 +96,7 @@ Result<MirrorState> after_step(MirrorState state, const FollowStep& step,
                        step.peer.prefixes == state.peer.prefixes &&
                        step.peer.own_rules == state.peer.own_rules;
   if (is_same && state.follows()) {
-    if (state.has_data_of_peer() &&
-        !may_include(step.lineage, state.peer_lineage, store.head.revision))
+    if (!can_follow(state, step.lineage))
       return Status(Code::kConflict, "the source has another history", Reason::kMirrorDiverged);
     state.version++;
   } else if (is_same && state.role == kDemoted && step.epoch > state.epoch &&

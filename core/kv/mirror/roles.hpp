@@ -31,6 +31,9 @@ Result<MirrorState> after_step(MirrorState state, const PromoteStep& step,
 // decrease, and none may name two states.
 Status check_replaceable(uint64_t own_revision, uint64_t source_revision);
 
+// Returns false if a standby has revisions that its source, now with this lineage, lacks.
+bool can_follow(const MirrorState& standby, const Lineage& source);
+
 // Returns the error for a step that was made for another version or position.
 Status mirror_changed();
 

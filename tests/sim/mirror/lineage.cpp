@@ -282,8 +282,8 @@ class Schedule {
     };
     std::erase_if(formers, [&](Site* former) { return plan(former).objection == kDone; });
     for (Site* former : formers) {
-      // The operator may insist on an earlier primary.
-      if (plan(former).objection != kNone && plan(former).objection != kSwapped) return false;
+      // The operator may insist on an earlier primary, or on a detached copy.
+      if (!std::set{kNone, kSwapped, kDetached}.contains(plan(former).objection)) return false;
     }
     disasters_++;
     for (Site* former : formers) {
