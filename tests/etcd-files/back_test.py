@@ -130,7 +130,11 @@ def test_a_key_that_one_revision_recreates_starts_again():
         status, body = node.http("POST", "/api/v1/txn", {"then": [
             {"op": "delete", "key": "a"}, {"op": "put", "key": "a", "value": ""}, {"op": "put", "key": "b", "value": ""}]})
         assert status == 200, body
-        with RestoredEtcd(check_same_history(node)["path"]) as etcd:
+        report = check_same_history(node)
+        check_warnings(report, "revision 3 deletes a key and creates it again", "compacted revision 3")
+        with RestoredEtcd(report["path"]) as etcd:
+            with fails("OUT_OF_RANGE"):  # from 3.5 on, this compaction would lose the key
+                etcd.kv.Compact(revision=3, physical=True)
             for server in node, etcd:
                 server.kv.Put(key=b"a")
             equal(list(etcd.kv.Range(**ALL).kvs), list(node.kv.Range(**ALL).kvs))

@@ -49,9 +49,35 @@ Status warn_of_omissions(kv::View& view, ExportReport* report) {
   return Status();
 }
 
+// A revision may delete a key and create it again.  If etcd compacts at such a revision, it keeps
+// only the deletion, and crashes at the next read.  The history therefore begins after the last
+// one.
+Result<kv::Revisions> exportable_revisions(kv::View& view, const OnStep& on_step,
+                                           ExportReport* report) {
+  Result<kv::Revisions> revisions = kv::read_revisions(view);
+  if (!revisions) return revisions;
+  HistoryCursor changes(&view, {revisions->current, 0, revisions->oldest_watchable}, 0, on_step);
+  uint64_t last = 0;
+  for (HistoryCursor::Entry entry;;) {
+    const Result<bool> moved = changes.next(&entry);
+    if (!moved) return moved.status();
+    if (!*moved) break;
+    if (entry.deletes && entry.puts) last = entry.at.revision;
+  }
+  if (last == 0) return revisions;
+  report->warnings.push_back(fmt::format(
+      "revision {} deletes a key and creates it again, which etcd cannot hold, so the earlier "
+      "history is dropped",
+      last));
+  return kv::Revisions{revisions->current, last, last + 1};
+}
+
 }  // namespace
 
 Result<ExportReport> Export::prepare() {
+  const Result<kv::Revisions> revisions = exportable_revisions(view_, options_.on_step, &report_);
+  if (!revisions) return revisions.status();
+  revisions_ = *revisions;
   if (Status s = begin_pass(); !s.ok()) return s;
   for (std::string discarded; keys_; discarded.clear()) {
     if (const Result<bool> more = next(&discarded); !more) return more.status();
@@ -65,8 +91,6 @@ Result<ExportReport> Export::prepare() {
 }
 
 Status Export::begin_pass() {
-  const Result<kv::Revisions> revisions = kv::read_revisions(view_);
-  if (!revisions) return revisions.status();
   bolt_ = std::make_unique<BoltWriter>(&pending_);
   // etcdutl fills these in.
   for (const Bytes name : {"alarm", "cluster", "members", "members_removed"})
@@ -75,8 +99,8 @@ Status Export::begin_pass() {
     return s;
   Result<TtlLeases> ttl_leases = write_lease_bucket(&view_, bolt_.get(), &report_);
   if (!ttl_leases) return ttl_leases.status();
-  HistoryCursor history(&view_, *revisions, options_.sort_bytes_max, options_.on_step);
-  keys_ = std::make_unique<KeyBucket>(&view_, *revisions, std::move(history),
+  HistoryCursor history(&view_, revisions_, options_.sort_bytes_max, options_.on_step);
+  keys_ = std::make_unique<KeyBucket>(&view_, revisions_, std::move(history),
                                       std::move(*ttl_leases), bolt_.get(), &report_);
   return Status();
 }

@@ -31,6 +31,7 @@ class Export {
 
   kv::View& view_;
   const ExportOptions options_;
+  kv::Revisions revisions_;
   std::string first_pages_, pending_;
   ExportReport report_;
   std::unique_ptr<BoltWriter> bolt_;

@@ -32,7 +32,6 @@ Result<bool> KeyBucket::step() {
   Result<bool> moved = history_.next(&entry_);
   if (moved && !*moved) finish();
   if (!moved || !*moved) return moved;
-  // Without the tombstone, etcd would continue the old version numbers of a recreated key.
   if (entry_.deletes)
     bolt_.add(take_position(entry_.at) + kTombstoneMark, string_field(kKey, entry_.key));
   if (entry_.deletes && entry_.at.revision > revisions_.compacted) --report_.keys;
