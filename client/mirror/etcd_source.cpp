@@ -22,6 +22,8 @@ namespace pb = etcdserverpb;
 constexpr int64_t kEtcdRangeKeysFirst = 32, kEtcdRangeKeysMax = 16'384;
 constexpr size_t kWatchMessageBytesMax = 16 << 20;
 constexpr std::chrono::seconds kLogCheckInterval{1};
+// A position never decreases, so each new log of etcd counts from the next multiple of this.
+constexpr uint64_t kLogIndexes = uint64_t{1} << 44;
 
 class EtcdSource final : public Source {
  public:
@@ -153,7 +155,7 @@ class EtcdSource final : public Source {
   // etcd has no stored results, so FeedPosition::requests holds the index of its log instead.
   EtcdMark mark_of(const kv::FeedPosition& position) const {
     const bool is_base = position.requests == 0 && position.revision == context_.base.revision;
-    return is_base ? context_.base : EtcdMark{position.revision, position.requests};
+    return is_base ? context_.base : EtcdMark{position.revision, position.requests % kLogIndexes};
   }
 
   Failure open_feed(const kv::FeedQuery& query, Cluster& standby) {
@@ -166,6 +168,9 @@ class EtcdSource final : public Source {
     const EtcdMark mark = mark_of(query.from);
     const bool is_suspect = mark.index == 0 || progress->contradicts(mark);
     if (Failure failed = check_etcd_keys(*this, standby, query, is_suspect)) return failed;
+    // All keys are equal, so a restore has lost nothing.
+    const bool is_new_log = mark.index != 0 && is_suspect;
+    log_start_ = (query.from.requests / kLogIndexes + (is_new_log ? 1 : 0)) * kLogIndexes;
     return feed_.emplace(&calls_, &watch_, &standby, patience_).open(query);
   }
 
@@ -187,9 +192,9 @@ class EtcdSource final : public Source {
     if (Failure failed = rules_.add_to(&*page, from.revision, index_)) return *failed;
     head_ = page->head.revision;
     // The head was read after the index, so the two form a mark.
-    if (page->next.revision >= head_ && index_ > from.requests &&
-        (from.requests == 0 || !page->records.empty())) {
-      page->next.requests = index_;
+    if (page->next.revision >= head_ && log_start_ + index_ > from.requests &&
+        (from.requests <= log_start_ || !page->records.empty())) {
+      page->next.requests = log_start_ + index_;
       kv::append_feed_record(page->next, &page->records);
     }
     feed_->move_to(page->next);
@@ -206,6 +211,7 @@ class EtcdSource final : public Source {
   std::optional<EtcdFeed> feed_;
   EtcdRulesFollower rules_{&calls_, &context_, patience_};
   uint64_t index_ = 0, head_ = 0;  // etcd's latest known log index and revision
+  uint64_t log_start_ = 0;
   Clock::time_point next_log_check_;
   std::optional<std::set<uint64_t>> leases_;  // since the latest page of digests
   int64_t range_keys_ = kEtcdRangeKeysFirst;

@@ -106,9 +106,17 @@ void warn_of_leases(const LeaseFindings& found, const Log& log) {
   }
   if (found.idle.count != 0) {
     log(fmt::format(
-        "No client has renewed {} for half of its TTL, so its holder counts as stopped.",
+        "Warning: no client has renewed {} for half of its TTL, so its holder counts as stopped. "
+        "Stop etcd now, or one that renews later keeps a lock that kvstore grants again.",
         found.idle.text()));
   }
+}
+
+// A standby keeps its own password for root, so a change in etcd does not arrive.
+void warn_of_root(const client::ClientOptions& from, const client::ClientOptions& to,
+                  const Log& log) {
+  if (from.user == kv::auth::kRootName && to.user == from.user && to.password != from.password)
+    log("Warning: root has another password than in etcd. To change it, run 'user passwd root'.");
 }
 
 }  // namespace
@@ -140,6 +148,7 @@ Failure switch_etcd(Side& from, Side& to, std::chrono::milliseconds patience, co
       if ((failed = from.refresh())) return failed;
       if (revision == before && found.renewed.count == 0) {
         warn_of_leases(found, log);
+        warn_of_root(from.options().client, to.options().client, log);
         return promote_at(to, from.status().head);
       }
     }

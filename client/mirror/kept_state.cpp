@@ -76,7 +76,8 @@ client::Result<std::string> keep_state(Cluster& standby, const KeepOptions& opti
   const client::Result<kv::MirrorStatus> its = standby.status();
   if (!its) return its.error();
   if (!its->stores_plaintext && !options.key)
-    return refusal("it is encrypted, or its version does not tell: pass --key-file", "not_kept");
+    return refusal("it is encrypted, or its version does not tell: pass --key-file, or upgrade it",
+                   "not_kept");
   const Result<std::string> root =
       options.directory.empty() ? default_directory() : Result<std::string>(options.directory);
   Result<backup::ScratchFile> file = root ? backup::ScratchFile::create() : root.status();

@@ -43,6 +43,19 @@ bool is_permanent(const Error& error) {
          (error.kind == kUnauthenticated && error.code != "too_many_logins");
 }
 
+// etcd has turned auth on, and the mirror cannot read its users.  The ones that the standby already
+// has are better than none.  Returns `why` with the outcome.
+Error close_standby(Side& standby, Error why) {
+  const kv::MirrorSide& its = standby.status();
+  if (its.role != kv::MirrorRole::kStandby || its.auth_on) return why;
+  const bool is_closed =
+      !its.peer.own_rules &&
+      standby.cluster().client().auth_json("PUT", "", R"({"state":"on","force":true})").ok();
+  why.message += is_closed ? " and --to-user root. The standby now has auth on too"
+                           : ". Until then, the standby serves anyone";
+  return why;
+}
+
 // Sorts the prefixes, and drops those that another one includes.
 kv::Strings disjoint(kv::Strings prefixes) {
   std::ranges::sort(prefixes);
@@ -125,6 +138,9 @@ class Runner {
     client::Result<Side> to = Side::open(options_.to, cancel_);
     if (!to) return to.error();
     client::Result<Side> from = Side::open(options_.from, cancel_);
+    if (!from && from.error().code == "no_user" &&
+        to->status().peer.address == options_.from.address())
+      return close_standby(*to, from.error());
     if (!from) return from.error();
     has_reached_both_ = true;
     if (Failure failed = refresh_both(*to, *from)) return *failed;

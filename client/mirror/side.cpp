@@ -75,10 +75,7 @@ Failure Side::refresh() {
   }
   if (error.code == "tls_required" && options_.is_etcd)
     error.message += ", or run this command on a member of etcd, with its loopback address";
-  if (error.code == "no_user")
-    error.message +=
-        ": etcd has auth on, so pass --from-user root. Until then, a standby keeps its old users, "
-        "and serves anyone if it was copied with auth off";
+  if (error.code == "no_user") error.message += ": etcd has auth on, so pass --from-user root";
   if (error.http_status != 0) error.message = address() + ": " + error.message;
   return error;
 }

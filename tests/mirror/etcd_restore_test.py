@@ -83,6 +83,20 @@ def test_small_bumps_that_later_writes_cover():
             equal("z-lost" in keys(target), "--force" not in flags)
 
 
+def test_a_restore_that_lost_nothing():
+    with RestartingEtcd(*FAST) as etcd, Cluster() as target:
+        copy_once(etcd, target)
+        for _ in range(50):
+            etcd.kv.Put(key=b"k")
+        copy_once(etcd, target)
+        etcd.etcdctl("snapshot", "save", str(etcd.dir / "backup"))
+        restore(etcd, 0, 0)
+        etcd.kv.Put(key=b"k")
+        copy_once(etcd, target)
+        put_and_compact(etcd)
+        copy_once(etcd, target)
+
+
 def test_old_disks_that_lack_an_update_or_a_deletion():
     for call, compacts in ("Put", True), ("DeleteRange", True), ("Put", False):
         with RestartingEtcd(*FAST) as etcd, Cluster() as target:

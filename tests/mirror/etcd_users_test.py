@@ -92,6 +92,18 @@ def test_the_last_user_and_a_mirror_without_a_login():
         equal(keys(target), ["earlier"])
 
 
+def test_a_mirror_without_a_login_closes_its_standby():
+    with Etcd("--bcrypt-cost=4") as etcd, Cluster() as target:
+        run(etcd, "user add root:secret", "user grant-role root root")
+        copy_once(etcd, target)
+        run(etcd, "auth enable")
+        assert "now has auth on" in mirror("run", etcd, target, code=6)
+        await_read(target[0], 401)
+        etcd.etcdctl("--user=root:secret", "user", "passwd", "root", "--interactive=false", input="new\n")
+        flags = *as_root(target, "from", "new"), *as_root(target, "to", "secret")
+        assert "root has another password" in mirror("switch", etcd, target, *flags)
+
+
 def test_a_user_that_cannot_be_converted():
     with Etcd("--bcrypt-cost=4") as etcd, Cluster() as target:
         flags = secure(etcd, target, "deleted")
