@@ -8,6 +8,7 @@
 #include <fmt/format.h>
 
 #include "commands_mirror.hpp"
+#include "display.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
 #include "kv/mirror/roles.hpp"
@@ -74,7 +75,7 @@ class Rejoin {
       if (mirror::Failure failed = make_standby(former)) return failed;
     }
     if (!imports_.empty()) {
-      io_.out << "To repeat the lost writes, run these on the primary in this order. They also "
+      io_.out << "To repeat the lost writes, run these in this order. They also "
                  "replace newer values, so try --dry-run first.\n"
               << imports_;
     }
@@ -176,22 +177,29 @@ class Rejoin {
     return std::nullopt;
   }
 
+  void add_import(const char* flags, const std::string& path) {
+    const client::ClientOptions& to = primary_.options().client;
+    imports_ += escape(fmt::format(
+                    "  kvstore-client --server {}{} import {}{}", quoted(to.servers.front()),
+                    to.keyspace.empty() ? "" : " --keyspace " + to.keyspace, flags, quoted(path))) +
+                '\n';
+  }
+
   void print(const Former& former, const LostWrites& lost) {
     const std::string address = escape(former.side.address()), path = escape(former.path);
     if (lost.revision == 0) {
       io_.err << "Warning: it is unknown where the histories parted. The file has every key that "
                  "differs, including outdated ones, and no deletions.\n";
     }
-    if (!lost.has_history && !lost.deletions.empty()) {
+    if (!lost.has_history && lost.revision != 0) {
       io_.err << "Warning: " << address
-              << " has compacted its history, so its deletions are inferred from the keys that it "
-                 "lacks.\n";
+              << " has compacted its history, so its deletions are unknown. Any that are listed "
+                 "are only keys that it lacks: check them before 'import --delete'.\n";
     }
     if (lost.older_keys != 0) {
       io_.err << fmt::format(
-          "Only {} has {} of the common history, which the primary has probably deleted since: see "
-          "{}.older\n",
-          address, count_text(lost.older_keys, "key"), path);
+          "{}.older has {} that the primary has probably changed or deleted since.\n", path,
+          count_text(lost.older_keys, "older key"));
     }
     if (lost.has_rules) {
       io_.err << "Warning: users, roles or quotas may have changed on " << address
@@ -201,14 +209,17 @@ class Rejoin {
       return print_json({{"revision", lost.revision},
                          {"puts", lost.puts},
                          {"deletions", lost.deletions.size()},
+                         {"older_keys", lost.older_keys},
+                         {"has_history", lost.has_history},
+                         {"path", former.path},
                          {"cluster_id", former.side.status().cluster_id}},
                         io_.out);
     }
     io_.out << fmt::format("Written after revision {}: {}, saved in {}\n", lost.revision,
                            count_text(lost.puts, "key"), path);
-    if (lost.puts != 0) imports_ += fmt::format("  kvstore-client import {}\n", path);
+    if (lost.puts != 0) add_import("", former.path);
     if (!lost.deletions.empty()) {
-      imports_ += fmt::format("  kvstore-client import --delete {}.deleted\n", path);
+      if (lost.has_history) add_import("--delete ", former.path + ".deleted");
       io_.out << fmt::format("Deleted: {}, listed in {}.deleted\n",
                              count_text(lost.deletions.size(), "key"), path);
     }

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "command.hpp"
+#include "display.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -92,13 +93,6 @@ void collect(const CLI::App& app, const CLI::App* parent, const std::string& pat
               out);
     }
   }
-}
-
-// Single-quotes `text` for a shell.
-std::string quoted(const std::string& text) {
-  std::string out = "'";
-  for (const char c : text) out += c == '\'' ? std::string("'\\''") : std::string(1, c);
-  return out + "'";
 }
 
 template <typename Range, typename Text>

@@ -186,4 +186,10 @@ void Table::print(std::ostream& out, bool colours) const {
   for (const auto& row : rows_) print_row(row);
 }
 
+std::string quoted(const std::string& text) {
+  std::string out = "'";
+  for (const char c : text) out += c == '\'' ? std::string("'\\''") : std::string(1, c);
+  return out + "'";
+}
+
 }  // namespace kvstore::cli

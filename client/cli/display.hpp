@@ -68,4 +68,7 @@ class Table {
 
 std::string paint(const Cell& cell, bool colours);
 
+// Single-quotes `text` for a shell.
+std::string quoted(const std::string& text);
+
 }  // namespace kvstore::cli

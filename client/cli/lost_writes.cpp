@@ -14,6 +14,10 @@ namespace {
 mirror::Failure find_deletions(mirror::Side& old_primary, LostWrites* lost) {
   const kv::FeedPosition& head = old_primary.status().head;
   kv::FeedQuery query{{lost->revision, head.events, head.requests}};
+  // Its own promotion or restore has skipped revisions, and compacted them.
+  for (const kv::Timeline& one : old_primary.status().lineage) {
+    if (one.parent_revision == query.from.revision) query.from.revision = one.revision;
+  }
   while (query.change != 0 || query.from.revision < head.revision) {
     const client::Result<kv::FeedPage> page = old_primary.cluster().ask(query);
     if (!page) return page.error();
@@ -24,7 +28,8 @@ mirror::Failure find_deletions(mirror::Side& old_primary, LostWrites* lost) {
       if (change == nullptr || change->key.starts_with(backup::kStatusPrefix)) continue;
       lost->deletions.erase(std::string(change->key));
       // The new primary ends its leases itself, and their holders may have renewed them there.
-      if (change->version == 0 && !change->origin.expired) lost->deletions.emplace(change->key);
+      if (change->version == 0)
+        (change->origin.expired ? lost->expired : lost->deletions).emplace(change->key);
     }
     query = {page->next, page->next_change};
   }
@@ -95,14 +100,14 @@ class KeyComparison {
   Key judge(const client::Item& item) {
     while (has_key() && (*its_)->key < item.key) skip_missing();
     const bool is_newer = item.mod_revision > lost_.revision;
-    if (!has_key() || (*its_)->key != item.key)
-      return is_newer ? Key::kLost : lost_.is_proven ? Key::kCopied : Key::kOlder;
+    const Key if_different = is_newer ? Key::kLost : lost_.is_proven ? Key::kCopied : Key::kOlder;
+    if (!has_key() || (*its_)->key != item.key) return if_different;
     const kv::KeyChange& its = **its_;
     const bool is_equal =
         its.revision == item.mod_revision && its.value == kv::digest_of_value(item.value);
     if (!is_equal && !is_newer && its.revision <= lost_.revision) contradicts_ = true;
     its_ = digests_.next();
-    return is_newer && !is_equal ? Key::kLost : Key::kCopied;
+    return is_equal ? Key::kCopied : if_different;
   }
 
   mirror::Failure finish() {
@@ -120,7 +125,8 @@ class KeyComparison {
   void skip_missing() {
     const kv::KeyChange& its = **its_;
     if (its.create_revision <= lost_.revision && its.lease == 0 && its.ttl_ms == 0 &&
-        !its.key.starts_with(backup::kStatusPrefix)) {
+        !its.key.starts_with(backup::kStatusPrefix) &&
+        !lost_.expired.contains(std::string(its.key))) {
       if (!lost_.has_history) lost_.deletions.emplace(its.key);
       if (!lost_.is_proven && !lost_.deletions.contains(std::string(its.key))) contradicts_ = true;
     }

@@ -13,9 +13,11 @@ struct LostWrites {
   uint64_t revision = 0;  // both had the same history up to here; 0: unknown
   uint64_t puts = 0;
   std::set<std::string> deletions = {};  // bounded by the history or the keys of a cluster
+  std::set<std::string> expired = {};
   bool has_history = false;  // otherwise the deletions are inferred from the primary's keys
   bool is_proven = false;    // `revision` has the same time in both
-  // Keys from before `revision` that the primary lacks.  Unless that is proven, they may be lost.
+  // Keys from before `revision` that differ on the primary.  Unless that is proven, they may be
+  // lost.
   uint64_t older_keys = 0;
   bool has_rules = false;  // the access rules or namespaces may have changed too
 };

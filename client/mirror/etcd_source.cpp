@@ -168,8 +168,12 @@ class EtcdSource final : public Source {
     const EtcdMark mark = mark_of(query.from);
     const bool is_suspect = mark.index == 0 || progress->contradicts(mark);
     if (Failure failed = check_etcd_keys(*this, standby, query, is_suspect)) return failed;
-    // All keys are equal, so a restore has lost nothing.
     const bool is_new_log = mark.index != 0 && is_suspect;
+    if (is_new_log) {
+      context_.warn(
+          "etcd was restored with all keys. Any changes of users that it has lost are undone on "
+          "the standby too");
+    }
     log_start_ = (query.from.requests / kLogIndexes + (is_new_log ? 1 : 0)) * kLogIndexes;
     return feed_.emplace(&calls_, &watch_, &standby, patience_).open(query);
   }

@@ -4,6 +4,7 @@
 
 #include "backup/agent/monitor.hpp"
 #include "kv/mirror/roles.hpp"
+#include "mirror/verify.hpp"
 
 namespace kvstore::mirror {
 namespace {
@@ -123,6 +124,16 @@ Failure check_raft_port(const Side& source, const Side& target, const RunOptions
       "the source has auth on, but anyone who can reach the Raft port of {} could bypass it: set "
       "tls.peers to 'required' there. To accept the risk, pass --allow-open-raft-port",
       its.address));
+}
+
+client::Result<bool> has_keys_after_fork(const Side& source, Side& standby) {
+  const kv::Fork fork = kv::find_fork(source.status().lineage, standby.status().peer_lineage);
+  if (!fork.is_known || standby.status().position.revision <= fork.revision) return false;
+  for (Digests keys(&standby.source(), {});;) {
+    const auto key = keys.next();
+    if (!key) return key.error();
+    if (*key == nullptr || (*key)->revision > fork.revision) return *key != nullptr;
+  }
 }
 
 Error diverged(const Side& source, const Side& standby) {

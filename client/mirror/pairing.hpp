@@ -21,6 +21,8 @@ client::Result<kv::FollowStep> first_step(const Pairing& pairing, const RunOptio
 // Fails if a first base would turn auth on where 'auth on' refuses to.
 Failure check_raft_port(const Side& source, const Side& target, const RunOptions& options);
 
+// For a copy of prefixes, only its keys tell whether it has writes that its source has lost.
+client::Result<bool> has_keys_after_fork(const Side& source, Side& standby);
 // Returns the refusal for a standby whose source has left their common history.
 Error diverged(const Side& source, const Side& standby);
 

@@ -51,7 +51,8 @@ Error close_standby(Side& standby, Error why) {
   const bool is_closed =
       !its.peer.own_rules &&
       standby.cluster().client().auth_json("PUT", "", R"({"state":"on","force":true})").ok();
-  why.message += is_closed ? " and --to-user root. The standby now has auth on too"
+  why.message += is_closed ? " and --to-user root. The standby now has auth on too, with the last "
+                             "password of root that arrived"
                            : ". Until then, the standby serves anyone";
   return why;
 }
@@ -165,7 +166,10 @@ class Runner {
       return waiting("the source is still waiting for its own first copy");
     if (action == kStart || action == kMove) return start(pairing);
     if (Failure failed = claim(target)) return *failed;
-    if (action == kDiverged) return options_.force ? start(pairing) : diverged(source, target);
+    const client::Result<bool> is_ahead =
+        action == kDiverged ? true : has_keys_after_fork(source, target);
+    if (!is_ahead) return is_ahead.error();
+    if (*is_ahead) return options_.force ? start(pairing) : diverged(source, target);
     if (const auto step = kv::update_step(source.status(), target.status()))
       return target.cluster().take(*step).value_or(look_again());
     if (options_.force && target.status().role == kv::MirrorRole::kStandby) {

@@ -64,7 +64,7 @@ def test_the_mirrors_of_a_chain_stop_the_old_primary():
         equal(status(a)["peer"]["address"], urls(c))
         refused("exchange --from and --to", "rejoin", a, c, f"--output={a.dir}/lost")
         output = mirror("rejoin", c, a, "--also", urls(b), f"--output={a.dir}/lost")
-        equal([keys_in(Path(name)) for name in re.findall(r"client import (.*)", output)], [["in-b"], ["in-a", "in-b"]])
+        equal([keys_in(Path(name)) for name in re.findall(f"--server '{urls(c)}' import '(.*)'", output)], [["in-b"], ["in-a", "in-b"]])
         refused("this mirror is not needed", "run", a, b)
         for standby in a, b:
             check_copies(c, standby)
@@ -136,7 +136,8 @@ def test_a_restored_keyspace_knows_its_origin_and_stops_no_primary():
         flags = "--from-keyspace=new", "--to-keyspace=old"
         assert "mirror rejoin" in mirror("run", site, site, *flags, code=5)
         ok(site[0], "PUT", "/keyspaces/old/kv/later", "v")
-        equal(rejoin(site, site, *flags), (["later"], []))
+        assert "--keyspace new import" in mirror("rejoin", site, site, f"--output={site.dir}/lost", *flags)
+        equal(keys_in(site.dir / "lost"), ["later"])
 
 
 def test_a_second_standby_moves_unless_it_is_ahead():
@@ -204,6 +205,19 @@ def test_old_disks_that_no_lineage_shows():
                 equal(rejoin(c, a), (["same-revision"], []))
 
 
+def test_a_rival_has_deleted_one_key_and_expired_another():
+    with Cluster() as a, Cluster() as b, Cluster() as c:
+        put(a, "token?ttl=24h")
+        put(a, "expires")
+        for standby in b, c:
+            copy_once(a, standby)
+            promote(standby)
+        ok(c[0], "DELETE", "/kv/token")
+        put(c, "expires?ttl=100ms")
+        wait_for("the expiry", lambda: not keys(c))
+        equal(rejoin(b, c), ([], ["token"]))
+
+
 def test_a_detached_copy_disturbs_its_source_only_by_force():
     with Cluster() as a, Cluster() as b:
         put(a, "k")
@@ -217,13 +231,15 @@ def test_a_detached_copy_disturbs_its_source_only_by_force():
 
 
 def test_a_copy_of_a_prefix_follows_its_rejoined_source():
-    with Cluster() as a, Cluster() as b, Cluster() as part:
+    with Cluster() as a, Cluster() as b, Cluster() as part, Cluster() as ahead:
         copy_once(a, b)
         put(a, "elsewhere")
         copy_once(a, part, "--prefix=p")
+        copy_once(a, ahead, "--prefix=e")
         promote(b)
         rejoin(b, a)
         copy_once(b, a)
+        refused("lacks", "run", a, ahead, "--prefix=e")
         copy_once(a, part, "--prefix=p")
 
 

@@ -74,7 +74,7 @@ Status mirror_changed() {
 }
 
 bool can_follow(const MirrorState& standby, const Lineage& source) {
-  // A copy of prefixes also counts the revisions of other keys, and cannot rejoin.
+  // A copy of prefixes also counts the revisions of other keys, so its mirror decides.
   const uint64_t revision = standby.peer.prefixes.empty() ? standby.position.revision : 0;
   return !standby.has_data_of_peer() || may_include(source, standby.peer_lineage, revision);
 }
