@@ -48,7 +48,7 @@ const Rule kRules[] = {
     {"core/runtime/",
      "",
      {"base", "seal", "raft", "kv", "migration", "wire", "node", "plugin", "runtime"},
-     {"kvstore/abi/", "kvstore/sdk/fair_share.hpp", kText},
+     {"kvstore/abi/", "kvstore/sdk/fair_share.hpp", "kvstore/sdk/site.hpp", kText},
      {}},
     {"core/plugin/", "", {"base", "seal", "kv", "plugin"}, {"kvstore/abi/"}, {"boost/"}},
     // The TLS service implements a function table, as a plugin does.
