@@ -1,4 +1,4 @@
-// What a snapshot for etcd needs besides the converter, which uses no cryptography.
+// The checksum and password hash of a snapshot for etcd; the converter uses no cryptography.
 #pragma once
 
 #include "backup/scratch_file.hpp"

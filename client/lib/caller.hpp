@@ -53,7 +53,7 @@ class Caller {
   // Returns the cluster's revision, from a linearizable read.
   Result<uint64_t> read_revision();
 
-  // What the servers say if none is a new primary.  Later values take precedence.
+  // The result of a search that finds no new primary.  Later values take precedence.
   enum class Sites { kOnlyOwn, kUnknown, kSwitching };
   // Asks all servers for their cluster, which moves the client if one is its primary.
   Sites find_primary(Deadline deadline);

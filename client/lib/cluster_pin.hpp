@@ -19,7 +19,7 @@ inline constexpr const char* kSiteField = "X-Kvstore-Site";
 // For ClientOptions::cluster: stay with the first cluster that responds, even after a switch.
 inline constexpr std::string_view kFirstCluster = "first";
 
-// What a response says about its cluster.  Borrows the arguments.
+// The cluster ID, role and epoch in a response.  Borrows the arguments.
 struct Site {
   Site(std::string_view cluster_id, std::string_view site_field);
   // Returns the primary of `age` epochs ago as this cluster knows it, or an empty string.

@@ -1,4 +1,4 @@
-// What the connections of one command to etcd have in common.  It outlasts a failed attempt.
+// State shared by the connections of one command to etcd.  It outlasts a failed attempt.
 #pragma once
 
 #include <optional>

@@ -21,7 +21,7 @@ SEARCH_TIMEOUT, SEARCH_INTERVAL = 2, 5
 
 
 class _Found(IntEnum):
-    """What the servers say if none is a new primary.  Later values take precedence."""
+    """The result of a search that finds no new primary.  Later values take precedence."""
 
     ONLY_OWN = 0
     UNKNOWN = 1

@@ -1,4 +1,4 @@
-// What a database for etcd contains, and what etcd cannot hold.
+// The counts and warnings of an export to etcd.
 #pragma once
 
 #include <cstdint>
