@@ -199,3 +199,9 @@ def test_a_new_keyspace_is_never_open():
         wait_for("the states of auth", lambda: ["on", "on", "off"] == [
             one["auth"] for one in ok(cluster[0], "GET", "/keyspaces")["keyspaces"]])
         assert "users of its own" in client(cluster[0], "--keyspace=events", "get", "k", code=6)
+
+
+def test_a_new_keyspace_reports_its_inherited_auth():
+    with Cluster() as cluster:
+        turn_auth_on(cluster)
+        equal([create(cluster[0], f"k{number}")["auth"] for number in range(40)], ["on"] * 40)

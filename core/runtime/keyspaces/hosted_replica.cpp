@@ -107,11 +107,12 @@ void HostedReplica::on_view(const NodeView& view) {
 
 // keyspace.create responds once the replicas have reported.  They must accept requests by then.
 void HostedReplica::after_round(const Node& node) {
-  const bool has_view = unreported_ && !replica_.engine()->gate().awaits_administrator();
+  const AppliedReport& applied = node.applied();  // the gate's own rules may be ahead of these
+  const bool has_view =
+      unreported_ && !replica_.engine()->gate().awaits_administrator(*applied.rules);
   const uint64_t now_ms = replica_.process().clock->now_ms();
   if (!has_view && now_ms < next_progress_ms_) return;
   next_progress_ms_ = now_ms + kProgressIntervalMs;
-  const AppliedReport& applied = node.applied();
   const ReplicaProgress progress{applied.stored_keys,   applied.stored_bytes,
                                  applied.index.value,   replica_.snapshot_bytes_received(),
                                  auth_mode_of(applied), node.backup_time_ms()};
