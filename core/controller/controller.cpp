@@ -59,6 +59,7 @@ void Controller::tick(uint64_t now_ms) {
   search_.tick(now_ms);
   group_.dialer.tick();
   claim_.expire(now_ms);
+  catalog_check_.tick(now_ms, submit);
   replicas_.tick(now_ms, submit);
   feeder_.tick(now_ms, submit);
   keyspaces_.tick();

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "controller/keyspaces/applied_catalog.hpp"
+#include "controller/keyspaces/catalog_check.hpp"
 #include "controller/keyspaces/group_keeper.hpp"
 #include "controller/keyspaces/host_feeder.hpp"
 #include "controller/keyspaces/keyspace_verbs.hpp"
@@ -42,6 +43,7 @@ class Controller final : public Supervisor {
   void set_policy(const MembershipPolicy& policy) { options_.membership = policy; }
   // Takes the reports of the other replicas in this process.
   LocalReplicas& local_replicas() { return replicas_; }
+  void check_catalog(CatalogCheck::Done done) { catalog_check_.start(std::move(done)); }
 
  private:
   void add_verbs();
@@ -85,6 +87,7 @@ class Controller final : public Supervisor {
 
   // Each part uses only the group and the parts above it.
   AppliedCatalog catalog_{ctx_};
+  CatalogCheck catalog_check_{ctx_, group_.forwarder};
   TopologyPublisher topology_;
   LocalReplicas replicas_{ctx_, catalog_};
   HostFeeder feeder_{ctx_, catalog_, group_.forwarder};

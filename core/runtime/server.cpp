@@ -153,6 +153,7 @@ Status Server::Impl::start_parts() {
     each_replica([&](Replica& one) { has_replayed = has_replayed && one.has_replayed(); });
     return failed || has_replayed;
   });
+  hosted.check_catalog([this] { return failed || removed; });
   return start_apis();
 }
 

@@ -10,6 +10,14 @@ namespace {
 // Delay before a request is retried after a rejected send.
 constexpr uint64_t kResubmitPauseMs = 50;
 
+std::string control_frame(const Context& ctx, const Control& control, uint64_t number,
+                          uint64_t timeout_ms) {
+  // A user exists only once all members support the level.
+  const bool from_node = control.from_node && ctx.applied().feature_level >= kv::kAuthLevel;
+  return wire::encode(wire::ControlRequest{number, timeout_ms, control.verb, control.json,
+                                           control.caller, from_node});
+}
+
 }  // namespace
 
 Forwarder::Forwarder(Context& ctx)
@@ -37,11 +45,7 @@ void Forwarder::forward(ForwardTable::Request request) {
     message.command = SharedBytes(nullptr, (*proposal)->command);  // borrowed while encoding
     frame = wire::encode(message);
   } else {
-    const ControlPtr& control = std::get<ControlPtr>(request);
-    // A user exists only once all members support the level.
-    const bool from_node = control->from_node && ctx_.applied().feature_level >= kv::kAuthLevel;
-    frame = wire::encode(wire::ControlRequest{number, deadline_ms - now_ms, control->verb,
-                                              control->json, control->caller, from_node});
+    frame = control_frame(ctx_, *std::get<ControlPtr>(request), number, deadline_ms - now_ms);
   }
   table_.add_sent(number, leader, std::move(request));
   if (ctx_.send_frame(leader, std::move(frame)).ok()) {
@@ -56,8 +60,7 @@ void Forwarder::ask_member(raft::NodeId member, ControlPtr control) {
   const uint64_t now_ms = ctx_.now_ms();
   const uint64_t timeout_ms = control->deadline_ms - std::min(now_ms, control->deadline_ms);
   const uint64_t number = table_.next_number();
-  Status sent = ctx_.send_frame(
-      member, wire::encode(wire::ControlRequest{number, timeout_ms, control->verb, control->json}));
+  Status sent = ctx_.send_frame(member, control_frame(ctx_, *control, number, timeout_ms));
   if (!sent.ok()) {
     control->finish(sent.code(), "not reachable");
     return;

@@ -11,6 +11,7 @@
 
 #include "base/log.hpp"
 #include "plugin/slice.hpp"
+#include "runtime/clock.hpp"
 #include "runtime/data_dir/holdings_file.hpp"
 #include "runtime/keyspaces/new_stores.hpp"
 
@@ -131,6 +132,27 @@ Status ReplicaSet::start(const Identity& identity) {
   return Status();
 }
 
+void ReplicaSet::check_catalog(const std::function<bool()>& is_pointless) {
+  if (!has_replicas_ || salvages_) return;
+  std::unique_lock lock(mutex_);
+  const auto on_groups = [this, known_end = catalog_->next_group](std::set<uint64_t> groups) {
+    const std::lock_guard held(mutex_);
+    checked_groups_end_ = std::max(known_end, *groups.rbegin());
+    live_groups_ = std::move(groups);
+  };
+  lock.unlock();
+  const auto is_over = [&] {
+    const std::lock_guard held(mutex_);
+    return !live_groups_.empty() || is_pointless();
+  };
+  home_->post([home = home_, on_groups](Node&) { home->controller().check_catalog(on_groups); });
+  // This node may have been the leader, so allow for an election.
+  const uint64_t election_ms = options_.node.raft.election_ticks * options_.tick_ms;
+  wait_until(kCatalogAgeMsMax + 3 * election_ms, is_over);
+  if (!is_over())
+    KVS_LOG(kWarn, "keyspace", "'default' does not respond: using the saved list of keyspaces");
+}
+
 void ReplicaSet::stop_hosting() {
   {
     std::lock_guard lock(mutex_);
@@ -161,6 +183,8 @@ ReplicaSet::ReplicaPtr ReplicaSet::find(raft::NodeId replica) const {
 }
 
 ReplicaSet::ReplicaPtr ReplicaSet::find_serving(const Keyspace& keyspace) const {
+  if (keyspace.group < checked_groups_end_ && !live_groups_.contains(keyspace.group))
+    return nullptr;
   for (const ReplicaInfo& listed : keyspace.replicas) {
     ReplicaPtr replica = listed.node == node_ ? find(listed.id) : nullptr;
     if (replica != nullptr && replica->serves()) return replica;

@@ -45,6 +45,9 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   Status open();
   // Starts the replicas that are on disk, and then the thread.
   Status start(const Identity& identity);
+  // Waits, for a few seconds at most, until it knows which of these belong to deleted keyspaces.
+  // Call it before the front ends start.
+  void check_catalog(const std::function<bool()>& is_pointless);
   void stop_hosting();
   // Call it when the front ends have closed their handles, and before the transport closes.
   void close();
@@ -125,6 +128,9 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   std::map<raft::NodeId, ReplicaPtr> running_;
   std::map<raft::NodeId, HostedReplica::Frames> received_;  // for deliver()
   CatalogPtr catalog_ = std::make_shared<const Catalog>();  // the newest
+  // From check_catalog(): any other group below the end was deleted, even if catalog_ has it.
+  std::set<uint64_t> live_groups_;
+  uint64_t checked_groups_end_ = 0;
   TopologyPtr topology_;
   HistoryLimits history_;
   bool has_work_ = false;
