@@ -42,6 +42,14 @@ groups:
           summary: "{{ $labels.node_id }} ({{ $labels.peer }}) is not responding to the leader {{ $labels.instance }}"
           action: "Find the member with kvstore-client cluster-status. Start it, or remove it permanently."
           runbook: docs/operations.md#kvstorepeerdown
+      - alert: KvstoreKeyspaceUnavailable
+        expr: kvstore_cluster_keyspace_unavailable{name!="default"} == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "the keyspace {{ $labels.name }} has no leader and cannot serve writes or linearizable reads"
+          action: "Run kvstore-client cluster-status, which names the cause and the remedy."
+          runbook: docs/operations.md#kvstorekeyspaceunavailable
       - alert: KvstoreReplicaDown
         expr: kvstore_cluster_silent_members{keyspace!=""} > 0
         for: 5m

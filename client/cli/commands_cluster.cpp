@@ -7,6 +7,7 @@
 #include "display.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
+#include "keyspace_problem.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -75,10 +76,32 @@ int print_added(const Options& options, const client::AddResult& added, bool lea
   return code;
 }
 
+std::vector<std::string> keyspace_problems(const client::ClusterStatus& status,
+                                           client::Client& client) {
+  const std::string unknown = "the status of the other keyspaces is unknown: ";
+  // The list would wait for a leader.  A host-only node never knows one.
+  if (status.source != "leader" && status.role != "host")
+    return {unknown + "it needs the leader of 'default'"};
+  const auto list = client.list_keyspaces();
+  if (!list) return {unknown + list.error().message};
+  std::vector<std::string> problems;
+  for (const client::Keyspace& keyspace : list->keyspaces) {
+    if (std::string problem = problem_of(keyspace); !problem.empty())
+      problems.push_back(std::move(problem));
+  }
+  return problems;
+}
+
 int run_cluster_status(const Options& options, client::Client& client, Io& io) {
   const auto status = client.status();
   if (!status) return fail(options, io, status.error());
-  if (options.format == Format::kJson) return print_json_text(options, io, status->json);
+  Json document = sdk::parse_json<Json>(status->json);
+  std::vector<std::string> problems;
+  if (document.contains("other_keyspaces")) {
+    problems = keyspace_problems(*status, client);
+    document["keyspace_problems"] = problems;
+  }
+  if (options.format == Format::kJson) return print_result(options, io, document, "");
   const auto line = [&](const char* title, const std::string& text) {
     io.out << paint({title, Colour::kStrong}, io.colours) << escape(text) << '\n';
   };
@@ -98,6 +121,7 @@ int run_cluster_status(const Options& options, client::Client& client, Io& io) {
   } else if (status->source == "local") {
     io.err << "the leader did not respond: replication progress is unknown\n";
   }
+  for (const std::string& problem : problems) io.err << escape(problem) << '\n';
   return kExitDone;
 }
 
@@ -198,7 +222,7 @@ int run_metrics(const Options& options, client::Client& client, Io& io) {
 
 void add_cluster_commands(CLI::App& app, Options& options) {
   add_command(app, options, "cluster-status", run_cluster_status,
-              "Show the leader, the members and their replication progress");
+              "Show the leader, the members and the keyspaces that need attention");
   add_command(app, options, "health", run_health, "Show whether the node can serve requests");
   const auto add_name = [&](CLI::App& command) {
     command.add_option("NAME", options.node_id, "The node's name (its --node-id)")

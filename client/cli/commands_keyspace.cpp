@@ -8,6 +8,7 @@
 #include "display.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
+#include "keyspace_problem.hpp"
 #include "progress.hpp"
 
 namespace kvstore::cli {
@@ -66,6 +67,8 @@ void print_keyspaces(const std::vector<Keyspace>& keyspaces, Io& io) {
       if (replica.problem.empty()) continue;
       io.out << escape(one.name + " on " + replica.node_id + ": " + replica.problem) << '\n';
     }
+    if (const std::string problem = problem_of(one); !problem.empty())
+      io.out << escape(problem) << '\n';
   }
 }
 

@@ -1,6 +1,7 @@
 #include "controller/controller.hpp"
 
 #include <fmt/format.h>
+#include <nlohmann/json.hpp>
 
 #include "base/log.hpp"
 #include "controller/members/handshake_check.hpp"
@@ -63,6 +64,7 @@ void Controller::tick(uint64_t now_ms) {
   replicas_.tick(now_ms, submit);
   feeder_.tick(now_ms, submit);
   keyspaces_.tick();
+  monitor_.tick(now_ms);
   keeper_.tick(now_ms);
   changes_.settle_removals();
 }
@@ -145,6 +147,10 @@ Supervisor::Advice Controller::advice() const {
 std::string Controller::delay_of(const MemberInfo& member) const {
   if (!member.host_only || feeder_.has_copy(member.id)) return "";
   return fmt::format("'{}' has not confirmed its copy of the catalog yet", member.name);
+}
+
+void Controller::describe(nlohmann::ordered_json* status) const {
+  if (!catalog_->keyspaces.empty()) (*status)["other_keyspaces"] = catalog_->keyspaces.size();
 }
 
 }  // namespace kvstore::node

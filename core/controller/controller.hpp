@@ -14,6 +14,7 @@
 #include "controller/keyspaces/catalog_check.hpp"
 #include "controller/keyspaces/group_keeper.hpp"
 #include "controller/keyspaces/host_feeder.hpp"
+#include "controller/keyspaces/keyspace_monitor.hpp"
 #include "controller/keyspaces/keyspace_verbs.hpp"
 #include "controller/keyspaces/local_replicas.hpp"
 #include "controller/keyspaces/topology_publisher.hpp"
@@ -43,6 +44,7 @@ class Controller final : public Supervisor {
   void set_policy(const MembershipPolicy& policy) { options_.membership = policy; }
   // Takes the reports of the other replicas in this process.
   LocalReplicas& local_replicas() { return replicas_; }
+  const KeyspaceMonitor& monitor() const { return monitor_; }
   void check_catalog(CatalogCheck::Done done) { catalog_check_.start(std::move(done)); }
 
  private:
@@ -79,6 +81,7 @@ class Controller final : public Supervisor {
   MissingLeader missing_cluster() const override { return formation_.missing_cluster(); }
   Advice advice() const override;
   std::string delay_of(const MemberInfo& member) const override;
+  void describe(nlohmann::ordered_json* status) const override;
 
   Node& node_;
   const Node::Parts group_ = node_.parts();
@@ -90,6 +93,7 @@ class Controller final : public Supervisor {
   CatalogCheck catalog_check_{ctx_, group_.forwarder};
   TopologyPublisher topology_;
   LocalReplicas replicas_{ctx_, catalog_};
+  KeyspaceMonitor monitor_{ctx_, catalog_, replicas_, group_.forwarder};
   HostFeeder feeder_{ctx_, catalog_, group_.forwarder};
   KeyspaceVerbs keyspaces_{ctx_,
                            catalog_,

@@ -43,15 +43,21 @@ def create(node, name, **settings):
     return created
 
 
-def client(node, *arguments, code=0, port=None, others=()):
-    """Runs kvstore-client against `node`, then `others`.  Returns stdout, or stderr if it must fail."""
+def run_client(node, *arguments, code=0, port=None, others=()):
+    """Runs kvstore-client against `node`, then `others`."""
     ports = [port or node.http_port, *(other.http_port for other in others)]
     done = subprocess.run(
         [BUILD / "bin/kvstore-client", "--server=" + ",".join(f"127.0.0.1:{one}" for one in ports),
          f"--timeout={TIMEOUT}s", *map(str, arguments)],
         capture_output=True, text=True, timeout=4 * TIMEOUT, check=False)
     assert done.returncode == code, done
-    return done.stderr if code else done.stdout
+    return done
+
+
+def client(*arguments, **named):
+    """Returns the stdout of run_client(), or its stderr if it must fail."""
+    done = run_client(*arguments, **named)
+    return done.stderr if done.returncode else done.stdout
 
 
 def turn_auth_on(cluster):

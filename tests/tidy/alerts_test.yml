@@ -34,6 +34,21 @@ tests:
               action: Find the member with kvstore-client cluster-status. Start it, or remove it permanently.
               runbook: docs/operations.md#kvstorepeerdown
       - {eval_time: 5m, alertname: KvstoreAllDown, exp_alerts: []}
+  - name: one keyspace is lost, another has had an election
+    interval: 15s
+    input_series:
+      - {series: 'kvstore_cluster_keyspace_unavailable{instance="a",name="default"}', values: '0x8'}
+      - {series: 'kvstore_cluster_keyspace_unavailable{instance="a",name="events"}', values: '1x8'}
+      - {series: 'kvstore_cluster_keyspace_unavailable{instance="a",name="jobs"}', values: '1 stale'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: KvstoreKeyspaceUnavailable
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, name: events}
+            exp_annotations:
+              summary: the keyspace events has no leader and cannot serve writes or linearizable reads
+              action: Run kvstore-client cluster-status, which names the cause and the remedy.
+              runbook: docs/operations.md#kvstorekeyspaceunavailable
   - name: one node is cut off, another has caught up again
     interval: 15s
     input_series:

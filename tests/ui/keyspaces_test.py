@@ -4,6 +4,7 @@ Method: Chromium and three real nodes.
 """
 from console import audit, console, put, see_links, stored, three_nodes, url_of
 from harness import equal
+from keyspaces.spaces import client, create
 
 
 def test_create_open_and_delete():
@@ -33,3 +34,17 @@ def test_create_open_and_delete():
         browser.click("button", "Delete", ("dialog", None))
         see_links(browser, "Keyspaces", ["default"])
         equal(stored(node, "of-default"), b"")
+
+
+def test_the_overview_names_a_lost_one():
+    with three_nodes() as cluster:
+        create(cluster[0], "events", nodes=["node3"])
+        client(cluster[0], "member", "remove", "node3", "--force")
+        cluster[2].stop()
+        client(cluster[0], "keyspace", "list")
+        with console(url_of(cluster[0])) as browser:
+            browser.find("heading", "A keyspace is unavailable")
+            browser.see("'events' has lost too many replicas")
+            audit(browser, "lost-keyspace")
+            client(cluster[0], "keyspace", "delete", "events", "--force")
+            browser.find("heading", "The cluster is healthy")

@@ -194,6 +194,14 @@ Status validate_keyspace_name(Bytes name) {
           Reason::kInvalidArgument};
 }
 
+Status keyspace_lost_quorum(Bytes name) {
+  return {Code::kConflict,
+          fmt::format("'{}' has lost too many replicas to elect a leader: unless their files can "
+                      "come back, restore it as in 'Recovering from failures' in docs/keyspaces.md",
+                      name),
+          Reason::kQuorumLoss};
+}
+
 Status keyspace_not_found(Bytes name) {
   // The name comes from a client, so it may contain anything.
   std::string shown(name.substr(0, sdk::kKeyspaceNameBytesMax + 1));

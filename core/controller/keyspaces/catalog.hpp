@@ -31,6 +31,8 @@ struct ReplicaInfo {
 
 struct Keyspace {
   static constexpr size_t kReplicasMax = 7;  // that stay; as many again may be leaving
+  // A replica that is built again on its node is missing meanwhile.  The others must be a majority.
+  static constexpr size_t kReplicasToRebuildMin = 3;
 
   std::string name;
   uint64_t group = 0;  // from 1; never used again
@@ -93,5 +95,6 @@ using CatalogPtr = std::shared_ptr<const Catalog>;
 // INVALID unless sdk::is_keyspace_name().
 Status validate_keyspace_name(Bytes name);
 Status keyspace_not_found(Bytes name);
+Status keyspace_lost_quorum(Bytes name);
 
 }  // namespace kvstore::node

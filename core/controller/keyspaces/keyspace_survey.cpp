@@ -6,6 +6,7 @@
 
 #include <kvstore/sdk/text/json.hpp>
 
+#include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
 #include "controller/keyspaces/keyspace_settings.hpp"
@@ -33,6 +34,18 @@ ordered_json summary(Bytes name, uint64_t group, const wire::ClusterId& cluster,
           {"status", status},
           {"leader", leader.empty() ? ordered_json() : ordered_json(leader)},
           {"replicas", replicas}};
+}
+
+// Says how to replace the lost replica on this node.
+std::string replacement_advice(const Keyspace& keyspace, const std::string& node,
+                               const Membership& members) {
+  const std::string move = fmt::format("kvstore-client keyspace move {} {}", keyspace.name, node);
+  if (members.find_name(node) != nullptr && keyspace.staying() >= Keyspace::kReplicasToRebuildMin)
+    return fmt::format("run '{} {}'", move, node);
+  const bool has_free_node = std::ranges::any_of(members.members(), [&](const MemberInfo& member) {
+    return keyspace.staying_on(member.name) == nullptr;
+  });
+  return has_free_node ? fmt::format("run '{}'", move) : "add a node, and move it there";
 }
 
 }  // namespace
@@ -95,18 +108,64 @@ const ReplicaInfo* Survey::leader_of(const Keyspace& keyspace) const {
 }
 
 std::string Survey::state_of(const ReplicaInfo& replica, const Membership& members) const {
-  if (replica.leaving) return "leaving";
   if (members.find(replica.node) == nullptr) return "lost";
   if (!versions_.contains(replica.node)) return "unreachable";
   const auto found = replicas_.find(replica.id);
   return found == replicas_.end() ? "joining" : found->second.state;
 }
 
+bool Survey::has_lost_quorum(const Keyspace& keyspace, const Membership& members) const {
+  if (has_leader(keyspace)) return false;
+  std::set<std::string> lost;  // a node never has two voters
+  size_t voters = 0;
+  for (const ReplicaInfo& replica : keyspace.replicas) {
+    const std::string state = state_of(replica, members);
+    if (state == "lost") {
+      lost.insert(replica.node_name);
+    } else if (!replicas_.contains(replica.id)) {
+      return false;
+    } else if (state == "voter") {
+      ++voters;
+    }
+  }
+  // A lost replica may never have voted, and some of those that stay may not vote yet.
+  return !lost.empty() && voters <= std::min(lost.size(), keyspace.staying() / 2);
+}
+
+bool Survey::is_restoring(const Keyspace& keyspace) const {
+  if (!keyspace.is_restored || has_leader(keyspace)) return false;
+  const raft::NodeId founder = keyspace.founders.members.front().id;
+  return versions_.contains(keyspace.node_of(founder)) && !replicas_.contains(founder);
+}
+
+std::string Survey::problem_of(const Keyspace& keyspace, const Membership& members) const {
+  if (has_lost_quorum(keyspace, members)) return keyspace_lost_quorum(keyspace.name).message();
+  if (is_restoring(keyspace)) return fmt::format("'{}' is being restored", keyspace.name);
+  const bool serves = has_leader(keyspace);
+  std::vector<std::string> causes;
+  for (const ReplicaInfo& replica : keyspace.replicas) {
+    const std::string state = state_of(replica, members);
+    const std::string& node = replica.node_name;
+    if (state == "unreachable" && !(serves && replica.leaving)) {
+      causes.push_back(
+          node + " does not respond: start it, or if its disk is lost, remove it with --force");
+    } else if (state == "lost" && serves && !replica.leaving) {
+      causes.push_back(fmt::format("the replica on {} is lost: {}", node,
+                                   replacement_advice(keyspace, node, members)));
+    }
+  }
+  if (serves && causes.empty()) return "";
+  if (causes.empty()) causes.emplace_back("if this lasts, check the logs of its nodes");
+  return fmt::format("'{}' {}; {}", keyspace.name, serves ? "is degraded" : "has no leader",
+                     fmt::join(causes, "; "));
+}
+
 ordered_json Survey::describe_replica(const ReplicaInfo& replica, const ReplicaInfo* leader,
                                       const Membership& members) const {
-  ordered_json out{{"node_id", replica.node_name}, {"state", state_of(replica, members)}};
+  ordered_json out{{"node_id", replica.node_name},
+                   {"state", replica.leaving ? "leaving" : state_of(replica, members)}};
   if (members.find(replica.node) == nullptr)
-    out["problem"] = "its node was removed from the cluster: move the replica";
+    out["problem"] = "its node was removed from the cluster";
   const auto found = replicas_.find(replica.id);
   if (found == replicas_.end()) return out;
   if (!found->second.problem.empty()) out["problem"] = found->second.problem;
@@ -134,6 +193,9 @@ ordered_json Survey::describe(const Keyspace& keyspace, const Membership& member
     out["backup_time_ms"] = progress.backup_time_ms;
   }
   describe_settings(keyspace, &out);
+  if (const std::string problem = problem_of(keyspace, members); !problem.empty())
+    out["problem"] = problem;
+  if (has_lost_quorum(keyspace, members)) out["quorum_lost"] = true;
   return out;
 }
 

@@ -28,6 +28,12 @@ class Survey {
   bool is_serving(const Keyspace& keyspace) const;
   // Returns the replicas whose files are gone.
   std::set<raft::NodeId> lost() const;
+  bool has_leader(const Keyspace& keyspace) const { return leader_of(keyspace) != nullptr; }
+  // Returns true if its founder still fills its stores from a backup.
+  bool is_restoring(const Keyspace& keyspace) const;
+  // Returns true if so many replicas are lost that the others cannot elect a leader.  During a move
+  // the voters are unknown, so this is false until all remaining replicas have responded.
+  bool has_lost_quorum(const Keyspace& keyspace, const Membership& members) const;
   // These return a keyspace, and the response of keyspace.list, as VERBS.md describes them.
   nlohmann::ordered_json describe(const Keyspace& keyspace, const Membership& members) const;
   nlohmann::ordered_json describe_default(const Context& ctx) const;
@@ -42,7 +48,10 @@ class Survey {
     std::string problem;
   };
 
+  // Returns the state that the replica would have if it were not leaving.
   std::string state_of(const ReplicaInfo& replica, const Membership& members) const;
+  // Returns the cause and the remedy, or "" if the keyspace needs no attention.
+  std::string problem_of(const Keyspace& keyspace, const Membership& members) const;
   nlohmann::ordered_json describe_replica(const ReplicaInfo& replica, const ReplicaInfo* leader,
                                           const Membership& members) const;
   const ReplicaInfo* leader_of(const Keyspace& keyspace) const;

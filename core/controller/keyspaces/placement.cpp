@@ -13,8 +13,6 @@ namespace kvstore::node {
 namespace {
 
 constexpr size_t kReplicasDefault = 3;
-// A replica that is built again on its node is missing meanwhile.  The others must be a majority.
-constexpr size_t kReplicasToRebuildMin = 3;
 
 // The result is a version 4 UUID that is as unique as `cluster`.
 wire::ClusterId derive_cluster_id(wire::ClusterId cluster, uint64_t group) {
@@ -249,11 +247,11 @@ Status Placement::move_replica(Keyspace* keyspace, const ReplicaInfo& old, const
     return {Code::kConflict,
             fmt::format("'{}' already has a replica of '{}'", to.name, keyspace->name)};
   }
-  if (has_replica_on(*keyspace, to.name) && keyspace->staying() < kReplicasToRebuildMin) {
+  if (has_replica_on(*keyspace, to.name) && keyspace->staying() < Keyspace::kReplicasToRebuildMin) {
     return {Code::kConflict,
             fmt::format("'{}' has fewer than {} replicas, so the one on '{}' cannot be built again "
                         "there: choose another node",
-                        keyspace->name, kReplicasToRebuildMin, to.name)};
+                        keyspace->name, Keyspace::kReplicasToRebuildMin, to.name)};
   }
   if (keyspace->replicas.size() >= keyspace->staying() + Keyspace::kReplicasMax) {
     return {Code::kConflict, fmt::format("{} replicas of '{}' are still being moved: wait for them",

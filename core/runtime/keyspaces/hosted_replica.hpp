@@ -64,11 +64,11 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
   const Report report_;
   std::atomic<const char*> stop_step_{""};
   std::atomic<bool> serves_{false};
-  std::optional<NodeView> unreported_;  // [raft-thread]
-  ReplicaProgress progress_;            // [raft-thread] as reported
-  uint64_t next_progress_ms_ = 0;       // [raft-thread]
-  DiskUse disk_use_{0, {0, 0}};         // [disk-thread]
-  uint64_t disk_reports_ = 0;           // [disk-thread]
+  std::optional<NodeView> unreported_;       // [raft-thread]
+  std::optional<ReplicaProgress> progress_;  // [raft-thread] as reported
+  uint64_t next_progress_ms_ = 0;            // [raft-thread]
+  DiskUse disk_use_{0, {0, 0}};              // [disk-thread]
+  uint64_t disk_reports_ = 0;                // [disk-thread]
 
   std::vector<std::unique_ptr<Engine::Frontend>> frontends_;
   Replica replica_;

@@ -225,7 +225,7 @@ Result<ReplicaSet::Location> ReplicaSet::locate(Bytes name, const NodeView& home
   std::lock_guard lock(mutex_);
   Location found{0, home.cluster, !home.membership.is_host_only(home.id)};
   const auto add_host = [&](raft::NodeId node, const std::string& node_name) {
-    if (node == node_) return;
+    if (node == node_ || home.membership.is_removed(node)) return;
     auto& addresses = found.hosts.emplace_back(node_name, 0).second;
     if (const auto peer = topology_->peers.find(node); peer != topology_->peers.end())
       addresses = peer->second.handshake.api_addresses;

@@ -179,8 +179,9 @@ constexpr MetricRow kMetricRows[] = {
 
 }  // namespace
 
-NodeMetrics::NodeMetrics(const kvs_metrics* metrics, PeerMetrics* peers, bool has_etcd_metrics)
-    : peers_(peers) {
+NodeMetrics::NodeMetrics(const kvs_metrics* metrics, PeerMetrics* peers,
+                         const KeyspaceMonitor* keyspaces, bool has_etcd_metrics)
+    : table_(metrics), peers_(peers), keyspaces_(keyspaces) {
   if (has_etcd_metrics) etcd_.emplace(metrics);
   for (const MetricRow& row : kMetricRows) {
     const uint32_t kind = row.is_counter() ? KVS_METRIC_COUNTER : KVS_METRIC_GAUGE;
@@ -205,6 +206,7 @@ void NodeMetrics::update(Node& node, Engine& engine, uint64_t now_ms) {
     series.value = value;
   }
   update_peers(node);
+  update_keyspaces(node);
   if (etcd_) etcd_->update(node, engine, now_ms);
 }
 
@@ -224,6 +226,26 @@ void NodeMetrics::update_peers(const Node& node) {
     peer.active = status.recently_active && !status.reverted;
   }
   peers_->update(peers);
+}
+
+// The host never frees a series, so other keyspaces get one only when they fail.
+void NodeMetrics::update_keyspaces(const Node& node) {
+  if (keyspaces_ == nullptr) return;
+  std::map<std::string, bool> shown;
+  for (const std::string& name : keyspaces_->unavailable()) shown[name] = true;
+  if (!node.membership().is_host_only(node.identity().id))
+    shown.emplace(kDefaultKeyspace, !node.raft().leader());
+  std::erase_if(unavailable_, [&](const auto& series) {
+    if (shown.contains(series.first)) return false;
+    series.second.hide();
+    return true;
+  });
+  for (const auto& [name, is_unavailable] : shown) {
+    unavailable_
+        .try_emplace(name, table_, KVS_METRIC_GAUGE, "kvstore_cluster_keyspace_unavailable",
+                     "1 if the keyspace has no leader.", "name=\"" + name + '"')
+        .first->second.set(is_unavailable);
+  }
 }
 
 }  // namespace kvstore::node::runtime

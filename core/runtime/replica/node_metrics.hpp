@@ -2,11 +2,14 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include <kvstore/abi/host.h>
 
+#include "controller/keyspaces/keyspace_monitor.hpp"
 #include "node/node.hpp"
 #include "runtime/engine/engine.hpp"
 #include "runtime/peers/peer_metrics.hpp"
@@ -23,8 +26,10 @@ class NodeMetrics {
     uint64_t state_bytes = 0;
   };
 
-  // If `metrics` is null, nothing is recorded.  `peers` may be null too.
-  NodeMetrics(const kvs_metrics* metrics, PeerMetrics* peers, bool has_etcd_metrics);
+  // If `metrics` is null, nothing is recorded.  `peers` and `keyspaces` are null except in
+  // `default`.
+  NodeMetrics(const kvs_metrics* metrics, PeerMetrics* peers, const KeyspaceMonitor* keyspaces,
+              bool has_etcd_metrics);
 
   // Updates every series, at most once per kIntervalMs.
   void update(Node& node, Engine& engine, uint64_t now_ms);
@@ -39,8 +44,12 @@ class NodeMetrics {
   };
 
   void update_peers(const Node& node);
+  void update_keyspaces(const Node& node);
 
+  const kvs_metrics* table_;
   PeerMetrics* peers_;
+  const KeyspaceMonitor* keyspaces_;
+  std::map<std::string, plugin::Metric> unavailable_;  // by keyspace
   std::vector<Series> series_;  // one per row of the table in node_metrics.cpp
   std::optional<EtcdMetrics> etcd_;
   Disk disk_;

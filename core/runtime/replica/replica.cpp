@@ -70,8 +70,10 @@ Status Replica::start(const Role& role) {
         &node_->supervise<Controller>(role.cluster, make_cluster_id(), process_.on_topology);
   }
   if (role.is_removed) node_->on_removed();
-  metrics_ = std::make_unique<NodeMetrics>(options_.metrics, process_.peer_metrics,
-                                           options_.has_etcd_metrics && options_.group == 0);
+  metrics_ =
+      std::make_unique<NodeMetrics>(options_.metrics, process_.peer_metrics,
+                                    controller_ != nullptr ? &controller_->monitor() : nullptr,
+                                    options_.has_etcd_metrics && options_.group == 0);
   if (node_->failed()) return {Code::kCorrupt, "the recorded membership is damaged"};
   start_threads();
   return Status();

@@ -42,19 +42,26 @@ export function problemsOf(member) {
   return problems;
 }
 
+const keyspaceProblems = (status, section) => (cluster.keyspaces ?? [])
+  .filter((one) => one.status === status)
+  .map((one) => ({ node: t.keyspaceNamed(one.name), kind: "keyspaces", message: t.causes[status],
+    section, remedy: one.problem }));
+
 // The leader ignores the disk of a member that does not respond.
 const blocksWrites = (member) =>
   responds(member) && problemsOf(member).some(({ kind }) => kind === "space");
 
 /** Returns {tone, title, detail, problems}. */
 export function assess() {
-  const { status, error } = cluster;
+  const { status, error, keyspaces } = cluster;
   const { members, node } = status;
   if (error) {
     const detail = error.code === "offline" ? t.offlineDetail : error.message;
     return { tone: "bad", title: t.nodeOffline(node.node_id), detail, problems: [] };
   }
-  const problems = members.flatMap(problemsOf);
+  const down = keyspaceProblems("unavailable", "kvstorekeyspaceunavailable");
+  const problems = [...down, ...members.flatMap(problemsOf),
+    ...keyspaceProblems("degraded", "kvstorereplicadown")];
   if (!status.leader) {
     // Without a leader, all members fail the same checks. The status has the reason once.
     const own = problems.filter(({ kind }) => kind !== "leader" && kind !== "replication");
@@ -68,6 +75,8 @@ export function assess() {
   }
   const healthy = members.filter((member) => member.healthy).length;
   const detail = t.responding(healthy, members.length) + t.spare(spareVoters(members));
+  if (!keyspaces) return { tone: "warn", title: t.keyspacesUnknown, detail, problems };
+  if (down.length) return { tone: "bad", title: t.keyspacesDown(down.length), detail, problems };
   if (problems.length) return { tone: "warn", title: t.degraded, detail, problems };
   return { tone: "good", title: t.healthy, detail, problems };
 }

@@ -8,8 +8,11 @@ import { repeat } from "./tasks.js";
 
 const END = "\u0100"; // sorts after every byte string
 
-/** `status` is the last response. `error` is set while it is out of date. */
-export const cluster = { status: null, error: null, mirror: null };
+/**
+ * `status` is the last response. `error` is set while it is out of date.
+ * `keyspaces` lists those besides default, and is null if their status is unknown.
+ */
+export const cluster = { status: null, error: null, mirror: null, keyspaces: null };
 
 let onUserKnown;
 
@@ -21,9 +24,18 @@ export function forgetUser() {
   if (!onUserKnown) user.known = new Promise((resolve) => (onUserKnown = resolve));
 }
 
+async function otherKeyspaces(status, signal) {
+  if (!status.other_keyspaces) return [];
+  if (status.source !== "leader") return null;
+  const list = await get("/keyspaces", {}, { signal, patienceMs: 3000 }).catch(() => null);
+  return list?.keyspaces.slice(1) ?? null;
+}
+
 export async function refreshCluster(signal) {
   try {
-    cluster.status = await get("/cluster/status", { health: true }, { signal, patienceMs: 8000 });
+    const status = await get("/cluster/status", { health: true }, { signal, patienceMs: 8000 });
+    cluster.keyspaces = await otherKeyspaces(status, signal);
+    cluster.status = status;
     cluster.error = null;
   } catch (error) {
     if (!signal?.aborted) cluster.error = error;

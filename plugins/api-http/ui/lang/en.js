@@ -45,6 +45,9 @@ export default {
   rejectsWritesDetail: "The disk of a member is nearly full. Reads and deletes still work.",
   reports: (message) => `reports: ${message}`,
   noLeader: "The cluster has no leader",
+  keyspacesDown: (n) => (n === 1 ? "A keyspace is unavailable" : `${n} keyspaces are unavailable`),
+  keyspacesUnknown: "The status of the keyspaces is unknown",
+  keyspaceNamed: (name) => `Keyspace ${name}`,
   leaderSilent: "The leader does not respond",
   leaderSilentDetail: "If it has failed, the other voters elect a new one within seconds.",
   nodeOffline: (name) => `No connection to ${name}`,
@@ -69,6 +72,8 @@ export default {
     pending: "has not joined yet.",
     reverted: "has lost entries that it had acknowledged.",
     space: "has too little free disk space.",
+    degraded: "is missing a replica.",
+    unavailable: "does not serve requests.",
   },
   remedies: {
     silent: "Check that its server runs and that its Raft address is reachable.",

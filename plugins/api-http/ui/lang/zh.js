@@ -45,6 +45,9 @@ export default {
   noLeader: "集群没有领导者",
   leaderSilent: "领导者无响应",
   leaderSilentDetail: "如果它已故障，其他成员会在几秒内重新选举。",
+  keyspacesDown: (n) => `${n} 个键空间不可用`,
+  keyspacesUnknown: "键空间的状态未知",
+  keyspaceNamed: (name) => `键空间 ${name}`,
   nodeOffline: (name) => `无法连接到 ${name}`,
   offlineDetail: "以下数据已过时。请稍候，或打开其他成员的控制台。",
   seeOverview: "查看概览",
@@ -66,6 +69,8 @@ export default {
     pending: "尚未加入。",
     reverted: "丢失了已确认的日志条目。",
     space: "磁盘空间不足。",
+    degraded: "缺少副本。",
+    unavailable: "无法处理请求。",
   },
   remedies: {
     silent: "请检查其服务是否运行、Raft 地址是否可达。",

@@ -1,0 +1,23 @@
+// What the server says is wrong with a keyspace.
+#pragma once
+
+#include <string>
+
+#include <kvstore/client/keyspace.hpp>
+#include <kvstore/sdk/text/json.hpp>
+
+#include "json_out.hpp"
+
+namespace kvstore::cli {
+
+// Returns the cause and the remedy, or "".  The problems of `default` are those of its members.
+inline std::string problem_of(const client::Keyspace& keyspace) {
+  if (keyspace.name == "default" || keyspace.status == "ok" || keyspace.status == "moving")
+    return "";
+  const Json problem = sdk::parse_json<Json>(keyspace.json)["problem"];
+  // A leader of an earlier release gives only the status.
+  return problem.is_string() ? problem.get<std::string>()
+                             : "'" + keyspace.name + "' is " + keyspace.status;
+}
+
+}  // namespace kvstore::cli

@@ -1,0 +1,34 @@
+#include "controller/keyspaces/keyspace_monitor.hpp"
+
+#include <functional>
+#include <utility>
+
+namespace kvstore::node {
+namespace {
+
+constexpr uint64_t kMonitorIntervalMs = 2'500;
+
+}  // namespace
+
+void KeyspaceMonitor::tick(uint64_t now_ms) {
+  if (!ctx_.leads() || catalog_->keyspaces.empty()) {
+    leaderless_.clear();
+    unavailable_.clear();
+  } else if (now_ms >= next_survey_ms_) {
+    next_survey_ms_ = now_ms + kMonitorIntervalMs;
+    take_survey(ctx_, local_, &forwarder_, next_survey_ms_,
+                std::bind_front(&KeyspaceMonitor::on_survey, this));
+  }
+}
+
+void KeyspaceMonitor::on_survey(const Survey& survey) {
+  const std::set<std::string> before = std::exchange(leaderless_, {});
+  unavailable_.clear();
+  for (const Keyspace& keyspace : catalog_->keyspaces) {
+    if (survey.has_leader(keyspace) || survey.is_restoring(keyspace)) continue;
+    leaderless_.insert(keyspace.name);
+    if (before.contains(keyspace.name)) unavailable_.insert(keyspace.name);
+  }
+}
+
+}  // namespace kvstore::node

@@ -1,0 +1,36 @@
+// Finds the keyspaces that cannot serve.  The leader of `default` does this for the metrics,
+// because a keyspace without a running replica has no series of its own.
+#pragma once
+
+#include <cstdint>
+#include <set>
+#include <string>
+
+#include "controller/keyspaces/keyspace_survey.hpp"
+
+namespace kvstore::node {
+
+class KeyspaceMonitor {
+ public:
+  KeyspaceMonitor(const Context& ctx, const AppliedCatalog& catalog, const LocalReplicas& local,
+                  Forwarder& forwarder)
+      : ctx_(ctx), catalog_(catalog), local_(local), forwarder_(forwarder) {}
+
+  void tick(uint64_t now_ms);
+  // The keyspaces that had no leader in the last two surveys.  Empty unless this node leads.
+  const std::set<std::string>& unavailable() const { return unavailable_; }
+
+ private:
+  void on_survey(const Survey& survey);
+
+  const Context& ctx_;
+  const AppliedCatalog& catalog_;
+  const LocalReplicas& local_;
+  Forwarder& forwarder_;
+
+  uint64_t next_survey_ms_ = 0;
+  std::set<std::string> leaderless_;  // in the last survey, which may have met an election
+  std::set<std::string> unavailable_;
+};
+
+}  // namespace kvstore::node
