@@ -110,22 +110,41 @@ void print_started(client::Client& client, const client::Moves& started, Io& io)
   }
 }
 
+client::Error lost_quorum_error(const std::string& problem) {
+  return {client::ErrorKind::kRefused, "quorum_loss", problem};
+}
+
+// Also waits for the moves of an earlier command, so that this one can be repeated.
+std::optional<client::Error> await_moves(const Options& options, client::Client& client, Io& io) {
+  const std::string& name = options.keyspaces.keyspace.name;
+  const auto is_moving = [&](const Keyspace& one) {
+    return one.name != "default" && (name.empty() || one.name == name) &&
+           (has_replica(one, "leaving") || has_replica(one, "joining"));
+  };
+  const auto done = await_keyspaces(options, client, io, [&](const Keyspace& one) {
+    return is_moving(one) && !has_lost_quorum(one);
+  });
+  if (!done) return done.error();
+  const auto stuck = std::ranges::find_if(done->keyspaces, is_moving);
+  if (stuck == done->keyspaces.end()) return std::nullopt;
+  return lost_quorum_error("a move cannot end, because " + problem_of(*stuck));
+}
+
 int report_moves(const Options& options, client::Client& client, Io& io,
                  const client::Result<client::Moves>& started, const std::string& otherwise) {
   if (!started) return fail(options, io, started.error());
   const bool is_table = options.format == Format::kTable;
   if (is_table) print_started(client, *started, io);
-  if (options.keyspaces.waits) {
-    // Also wait for the moves of an earlier command, so that this one can be repeated.
-    const std::string& name = options.keyspaces.keyspace.name;
-    const auto done = await_keyspaces(options, client, io, [&](const Keyspace& one) {
-      return one.name != "default" && (name.empty() || one.name == name) &&
-             (has_replica(one, "leaving") || has_replica(one, "joining"));
-    });
-    if (!done) return fail(options, io, done.error());
+  if (const auto error = options.keyspaces.waits ? await_moves(options, client, io) : std::nullopt)
+    return fail(options, io, *error);
+  const std::string moves = count_text(started->moves.size(), "move");
+  if (const Json skipped = sdk::parse_json<Json>(started->json)["problem"]; skipped.is_string()) {
+    return fail(options, io,
+                lost_quorum_error(fmt::format("{} {}, but {}", moves,
+                                              options.keyspaces.waits ? "done" : "started",
+                                              skipped.get<std::string>())));
   }
   if (!is_table) return print_json_text(options, io, started->json);
-  const std::string moves = count_text(started->moves.size(), "move");
   io.out << "OK "
          << (started->moves.empty()    ? escape(otherwise)
              : options.keyspaces.waits ? moves + " done"

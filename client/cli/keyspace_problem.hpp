@@ -20,4 +20,8 @@ inline std::string problem_of(const client::Keyspace& keyspace) {
                              : "'" + keyspace.name + "' is " + keyspace.status;
 }
 
+inline bool has_lost_quorum(const client::Keyspace& keyspace) {
+  return sdk::parse_json<Json>(keyspace.json)["quorum_lost"] == true;
+}
+
 }  // namespace kvstore::cli

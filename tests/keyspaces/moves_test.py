@@ -7,7 +7,7 @@ import json
 import shutil
 
 from harness import BUILD, Cluster, Program, equal, wait_for
-from spaces import add_host, await_agreement, client, create, folders, nodes_of, ok
+from spaces import add_host, await_agreement, client, create, folders, nodes_of, ok, refusal
 
 NAMES = ["a", "b", "c", "d"]
 
@@ -105,3 +105,40 @@ def test_lost_replicas_are_built_again():
         client(first, "keyspace", "delete", "events", "--force")
         # Exit code 1 would mean that only the key is missing.
         assert "no keyspace 'events'" in client(first, "--keyspace=events", "get", "k", code=5)
+
+
+def test_a_lost_quorum_does_not_block_the_other_moves():
+    with Cluster(3) as cluster:
+        first, victim = cluster[0], cluster[2]
+        create(first, "alone", nodes=["node3"])
+        create(first, "events")
+        create(first, "pair", nodes=["node3", "node1"])
+        victim.stop()
+        shutil.rmtree(victim.data_dir / "replicas")
+        victim.restart()
+        wait_for("the losses", lambda: ["unavailable", "degraded", "unavailable"] == [
+            one["status"] for one in ok(cluster.leader(), "GET", "/keyspaces")["keyspaces"][1:]])
+        for command in ["move", "alone", "node3"], ["move", "pair", "node3"], ["update", "alone", "--replicas=3"]:
+            assert "has lost too many replicas" in client(first, "keyspace", *command, code=5)
+        said = client(first, "member", "replace", "node3", "node3", "--wait", code=5)
+        assert "1 move done, but 'alone' has lost" in said and "'pair' has lost" in said, said
+        await_agreement(victim, "events")
+        equal(nodes_of(first, "alone"), ["node3"])
+
+        # A client that only waits for the moves must not take the last survivor's node for empty.
+        ok(first, "DELETE", "/keyspaces/events")
+        assert "'pair' has lost" in ok(first, "POST", "/cluster/drain", {"node_id": "node1"})["problem"]
+        assert "node1 (leaving)" in client(first, "keyspace", "get", "pair")
+        wait_for("the new replica to report", lambda: ok(first, "GET", "/keyspaces/pair").get("quorum_lost"))
+        for name in "node1", "node3":
+            equal(refusal(first, "POST", "/cluster/drain", {"node_id": name}), (409, "quorum_loss"))
+
+
+def test_a_wait_ends_if_the_move_cannot():
+    with Cluster() as cluster:
+        first, host = cluster[0], add_host(cluster)
+        create(first, "events", nodes=[host.name])
+        host.kill()
+        client(first, "keyspace", "move", "events", host.name)
+        client(first, "member", "remove", host.name, "--force")
+        assert "a move cannot end" in client(first, "keyspace", "rebalance", "--wait", code=5)

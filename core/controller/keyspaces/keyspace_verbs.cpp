@@ -1,6 +1,7 @@
 #include "controller/keyspaces/keyspace_verbs.hpp"
 
 #include <algorithm>
+#include <numeric>
 #include <utility>
 
 #include <kvstore/sdk/text/json.hpp>
@@ -34,6 +35,18 @@ Keyspace inherit_access(const std::string& name, const kv::auth::RulesPtr& rules
 // Returns true if a new keyspace will never start, because its backup could not be restored.
 bool has_failed(const Keyspace& keyspace, const Survey& survey) {
   return keyspace.is_restored && survey.lost().contains(keyspace.founders.members.front().id);
+}
+
+std::string moves_document(const Placement& placement) {
+  auth::Document out{{"moves", auth::Document::array()}};
+  for (const auto& [keyspace, from, to] : placement.moves())
+    out["moves"].push_back({{"keyspace", keyspace}, {"from", from}, {"to", to}});
+  if (!placement.problem().empty()) out["problem"] = placement.problem();
+  return text_of(out);
+}
+
+void respond_with_moves(ControlPtr call, uint64_t /*version*/, const std::string& moves) {
+  call->finish(Code::kOk, {}, moves);
 }
 
 }  // namespace
@@ -71,15 +84,15 @@ void KeyspaceVerbs::update(ControlPtr control) {
   const std::optional<uint64_t> replicas = arguments.number("replicas");
   const KeyspaceSettings settings(&arguments);
   if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
-  const auto apply = [=, this](ControlPtr call, const Survey& found) {
-    plan_moves(std::move(call), Status(), [=, lost = found.lost()](Placement* placement) {
-      const Result<Keyspace*> keyspace = placement->find(name);
-      const Status changed = keyspace ? settings.apply(*keyspace) : keyspace.status();
-      return changed.ok() && replicas ? placement->resize(name, *replicas, lost) : changed;
-    });
+  const auto apply = [=](Placement* placement) {
+    const Result<Keyspace*> keyspace = placement->find(name);
+    return keyspace ? settings.apply(*keyspace) : keyspace.status();
   };
-  // Only a keyspace that shrinks must know which replicas are lost.
-  replicas ? survey(std::move(control), apply) : apply(std::move(control), Survey());
+  if (!replicas) return change(std::move(control), apply, respond_with_moves);
+  plan_moves(std::move(control), Status(), [=](Placement* placement) {
+    if (Status s = apply(placement); !s.ok()) return s;
+    return placement->resize(name, *replicas);
+  });
 }
 
 void KeyspaceVerbs::remove(ControlPtr control) {
@@ -130,12 +143,13 @@ void KeyspaceVerbs::drop_removed(ControlPtr control) {
     return control->finish(Code::kUnsupported, "unknown verb '" + control->verb + "'");
   auto json = sdk::parse_json<nlohmann::json>(control->json);
   const nlohmann::json removed = json.is_object() ? json["replicas"] : nullptr;
-  plan_moves(std::move(control), Status(), [removed](Placement* placement) {
+  const auto drop = [removed](Placement* placement) {
     for (const nlohmann::json& id : removed) {
       if (id.is_number_unsigned()) placement->drop({id.get<uint64_t>()});
     }
     return Status();
-  });
+  };
+  change(std::move(control), drop, respond_with_moves);
 }
 
 void KeyspaceVerbs::list(ControlPtr control) {
@@ -161,7 +175,8 @@ void KeyspaceVerbs::get(ControlPtr control) {
 void KeyspaceVerbs::survey(ControlPtr control,
                            std::function<void(ControlPtr, const Survey&)> respond) {
   leader_.confirm(std::move(control), [this, respond = std::move(respond)](ControlPtr confirmed) {
-    const uint64_t deadline_ms = confirmed->deadline_ms;
+    // A member that hangs must not use up the time of the call.
+    const uint64_t deadline_ms = std::midpoint(ctx_.now_ms(), confirmed->deadline_ms);
     const uint64_t number = held_.hold(std::move(confirmed));
     take_survey(ctx_, local_, &forwarder_, deadline_ms, [=, this](const Survey& found) {
       if (ControlPtr call = held_.take(number)) respond(std::move(call), found);
@@ -169,15 +184,19 @@ void KeyspaceVerbs::survey(ControlPtr control,
   });
 }
 
-void KeyspaceVerbs::plan_moves(ControlPtr control, const Status& arguments, Edit edit) {
+void KeyspaceVerbs::plan_moves(ControlPtr control, const Status& arguments, const Edit& plan) {
   if (!arguments.ok()) return control->fail(arguments);
-  change(std::move(control), std::move(edit),
-         [](ControlPtr call, uint64_t, const std::vector<Placement::Move>& moves) {
-           auth::Document out{{"moves", auth::Document::array()}};
-           for (const auto& [keyspace, from, to] : moves)
-             out["moves"].push_back({{"keyspace", keyspace}, {"from", from}, {"to", to}});
-           call->finish(Code::kOk, {}, text_of(out));
-         });
+  survey(std::move(control), [this, plan](ControlPtr call, const Survey& found) {
+    Placement::Losses losses{found.lost(), {}};
+    for (const Keyspace& keyspace : catalog_->keyspaces) {
+      if (found.has_lost_quorum(keyspace, ctx_.membership())) losses.quorums.insert(keyspace.group);
+    }
+    const auto edit = [=](Placement* placement) {
+      placement->set_losses(losses);
+      return plan(placement);
+    };
+    change(std::move(call), edit, respond_with_moves);
+  });
 }
 
 // A refusal must not rest on an old catalog, so the leader first confirms that it is current.
@@ -192,7 +211,8 @@ void KeyspaceVerbs::propose(ControlPtr control, const Edit& edit, const Changed&
   Catalog catalog = *catalog_;
   Placement placement(&catalog, hosts());
   if (Status s = edit(&placement); !s.ok()) return control->fail(s);
-  if (catalog == *catalog_) return changed(std::move(control), catalog.version, {});
+  const std::string moves = moves_document(placement);
+  if (catalog == *catalog_) return changed(std::move(control), catalog.version, moves);
   const kv::auth::RulesPtr& rules = ctx_.applied().rules;
   const kv::CatalogChange command{catalog.version, rules != nullptr ? rules->revision() : 0,
                                   catalog.encode()};
@@ -202,8 +222,8 @@ void KeyspaceVerbs::propose(ControlPtr control, const Edit& edit, const Changed&
   KVS_ASSERT(Catalog::decode({catalog.version + 1, command.content}).ok());
   proposer_.propose_for(
       std::move(control), command,
-      [this, edit, changed, version = catalog.version + 1, moves = placement.moves(),
-       token = catalog_.change_token()](ControlPtr call, const ProposalOutcome& outcome) {
+      [this, edit, changed, version = catalog.version + 1, moves, token = catalog_.change_token()](
+          ControlPtr call, const ProposalOutcome& outcome) {
         if (outcome.code == Code::kOk) return changed(std::move(call), version, moves);
         if (outcome.code == Code::kNotLeader) return forwarder_.redirect(std::move(call));
         // The catalog or the rules have changed meanwhile.
@@ -215,7 +235,7 @@ void KeyspaceVerbs::propose(ControlPtr control, const Edit& edit, const Changed&
 // The client's next request may go to any node.  The change is committed, so the wait ends with
 // success in any case, and early enough for the response to arrive.
 KeyspaceVerbs::Changed KeyspaceVerbs::await_members(const std::string& name, bool creates) {
-  return [=, this](ControlPtr call, uint64_t version, const std::vector<Placement::Move>&) {
+  return [=, this](ControlPtr call, uint64_t version, const std::string&) {
     const uint64_t until_ms = (ctx_.now_ms() + call->deadline_ms) / 2;
     check({held_.hold_proposed(std::move(call)), name, creates, version, until_ms});
   };

@@ -50,8 +50,8 @@ class KeyspaceVerbs {
  private:
   using Edit = std::function<Status(Placement*)>;
   // `version` is that of the catalog which has the change.
-  using Changed =
-      std::function<void(ControlPtr, uint64_t version, const std::vector<Placement::Move>&)>;
+  // `moves` is the response of the verbs that move replicas.
+  using Changed = std::function<void(ControlPtr, uint64_t version, const std::string& moves)>;
   // A request that waits until the members have followed its creation or deletion.
   struct Wait {
     uint64_t call;  // in held_
@@ -63,7 +63,8 @@ class KeyspaceVerbs {
 
   void change(ControlPtr control, Edit edit, Changed changed);
   void propose(ControlPtr control, const Edit& edit, const Changed& changed);
-  void plan_moves(ControlPtr control, const Status& arguments, Edit edit);
+  // Takes a survey first, so that it starts no move that can never end.
+  void plan_moves(ControlPtr control, const Status& arguments, const Edit& plan);
   Changed await_members(const std::string& name, bool creates);
   void check(const Wait& wait);
   void survey(ControlPtr control, std::function<void(ControlPtr, const Survey&)> respond);

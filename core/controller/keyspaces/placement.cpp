@@ -107,13 +107,14 @@ Result<Keyspace*> Placement::find(const std::string& name) {
   return keyspace;
 }
 
-Status Placement::resize(const std::string& name, uint64_t replicas,
-                         const std::set<raft::NodeId>& lost) {
+Status Placement::resize(const std::string& name, uint64_t replicas) {
   const Result<Keyspace*> found = find(name);
   if (!found) return found.status();
   Keyspace& keyspace = **found;
   if (Status s = check_count(replicas); !s.ok()) return s;
-  if (replicas != keyspace.staying() && keyspace.staying() != keyspace.replicas.size())
+  if (replicas == keyspace.staying()) return Status();
+  if (Status s = check_quorum(keyspace); !s.ok()) return s;
+  if (keyspace.staying() != keyspace.replicas.size())
     return {Code::kConflict, fmt::format("replicas of '{}' are being moved: wait for them", name)};
   while (keyspace.staying() < replicas) {
     const Host* host = emptiest_host(keyspace);
@@ -124,8 +125,9 @@ Status Placement::resize(const std::string& name, uint64_t replicas,
   // Those that do not respond go first, and the preferred leader last.
   const auto rank = [&](const ReplicaInfo& r) {
     const auto host = std::ranges::find(hosts_, r.node, &Host::id);
-    return std::tuple(!r.leaving, lost.contains(r.id), host == hosts_.end() || !host->connected,
-                      &r != &keyspace.preferred_leader(), load(r.node));
+    return std::tuple(!r.leaving, losses_.replicas.contains(r.id),
+                      host == hosts_.end() || !host->connected, &r != &keyspace.preferred_leader(),
+                      load(r.node));
   };
   while (keyspace.staying() > replicas) {
     ReplicaInfo& replica = *std::ranges::max_element(keyspace.replicas, {}, rank);
@@ -145,6 +147,7 @@ Status Placement::move(const std::string& name, const std::string& from, const s
   const Result<Keyspace*> found = find(name);
   if (!found) return found.status();
   Keyspace* keyspace = *found;
+  if (Status s = check_quorum(*keyspace); !s.ok()) return s;
   const ReplicaInfo* old = keyspace->staying_on(from);
   if (old == nullptr && has_replica_on(*keyspace, from)) {
     return {Code::kNotFound,
@@ -156,17 +159,29 @@ Status Placement::move(const std::string& name, const std::string& from, const s
     return {Code::kNotFound, fmt::format("'{}' has no replica of '{}'", from, name),
             Reason::kNotAMember};
   }
+  return move_to(keyspace, *old, to);
+}
+
+Status Placement::move_to(Keyspace* keyspace, const ReplicaInfo& old, const std::string& to) {
   const Result<const Host*> host = to.empty() ? emptiest_host(*keyspace) : named_host(to);
   if (!host) return host.status();
-  return *host == nullptr ? no_free_node(*keyspace) : move_replica(keyspace, *old, **host);
+  return *host == nullptr ? no_free_node(*keyspace) : move_replica(keyspace, old, **host);
 }
 
 Status Placement::move_all(const std::string& from, const std::string& to) {
-  for (const Keyspace& keyspace : catalog_.keyspaces) {
-    if (keyspace.staying_on(from) == nullptr) continue;
-    if (Status s = move(keyspace.name, from, to); !s.ok()) return s;
+  for (Keyspace& keyspace : catalog_.keyspaces) {
+    if (!has_replica_on(keyspace, from)) continue;
+    const Status quorum = check_quorum(keyspace);
+    if (!quorum.ok()) problem_ += (problem_.empty() ? "" : "; ") + quorum.message();
+    const ReplicaInfo* old = keyspace.staying_on(from);
+    if (old == nullptr) continue;
+    const bool is_lost =
+        losses_.replicas.contains(old->id) || std::ranges::count(hosts_, old->node, &Host::id) == 0;
+    if (!quorum.ok() && is_lost) continue;
+    if (const Status s = move_to(&keyspace, *old, to); !s.ok()) return quorum.ok() ? s : quorum;
   }
   if (!moves_.empty()) return Status();
+  if (!problem_.empty()) return {Code::kConflict, problem_, Reason::kQuorumLoss};
   // A misspelt name must not look like an empty node.
   if (const Result<const Host*> host = named_host(from); !host) return host.status();
   return to.empty() ? Status() : named_host(to).status();
@@ -206,6 +221,10 @@ Result<const Host*> Placement::named_host(const std::string& name) const {
   const auto found = std::ranges::find(hosts_, name, &Host::name);
   if (found != hosts_.end()) return &*found;
   return Status(Code::kNotFound, fmt::format("'{}' is not a member", name), Reason::kNotAMember);
+}
+
+Status Placement::check_quorum(const Keyspace& keyspace) const {
+  return losses_.quorums.contains(keyspace.group) ? keyspace_lost_quorum(keyspace.name) : Status();
 }
 
 bool Placement::is_usable(const Host& host) const {
@@ -288,6 +307,7 @@ bool Placement::even_out_replicas() {
       for (Keyspace& keyspace : catalog_.keyspaces) {
         const ReplicaInfo* old = keyspace.staying_on(from->name);
         if (old == nullptr || old->node != from->id || has_replica_on(keyspace, to->name)) continue;
+        if (losses_.quorums.contains(keyspace.group)) continue;
         if (best == nullptr || rank(keyspace) < rank(*best)) best = &keyspace;
       }
       if (best != nullptr && move_replica(best, *best->staying_on(from->name), *to).ok())

@@ -30,19 +30,26 @@ class Placement {
   Placement(Catalog* catalog, std::vector<Host> hosts)
       : catalog_(*catalog), hosts_(std::move(hosts)) {}
 
+  struct Losses {
+    std::set<raft::NodeId> replicas;  // whose files are gone
+    std::set<uint64_t> quorums;       // groups that cannot carry out a move
+  };
+  void set_losses(Losses losses) { losses_ = std::move(losses); }
+
   // Adds `keyspace`, which needs only its name, its settings and what it inherits.  It goes to
   // `nodes`, or to the `replicas` nodes that have the fewest.  If neither is given, it gets three
   // replicas, or one on each node of a smaller cluster.  Its cluster id is derived from `cluster`.
   // The backup of a restored keyspace must be on `backup_node`, which gets a replica in any case.
   Status create(Keyspace keyspace, const wire::ClusterId& cluster, uint64_t replicas,
                 std::vector<std::string> nodes, const std::string& backup_node = "");
-  // Adds replicas, or lets some leave: first the `lost` ones, then those on the fullest nodes.
-  Status resize(const std::string& name, uint64_t replicas,
-                const std::set<raft::NodeId>& lost = {});
+  // Adds replicas, or lets some leave: first the lost ones, then those on the fullest nodes.
+  Status resize(const std::string& name, uint64_t replicas);
   Status remove(const std::string& name);
   // If `to` is empty, chooses the node.  If it equals `from`, the replica is built again.
   Status move(const std::string& name, const std::string& from, const std::string& to);
   // Moves every replica of the node, as move() does.  It need not be a member any more.
+  // In a keyspace that has lost its quorum, it skips a lost replica.  A surviving one still gets
+  // its move, so that a client that waits for the moves does not take the node for empty.
   Status move_all(const std::string& from, const std::string& to);
   // Moves every replica away, and chooses the node for no other until undrain().
   Status drain(const std::string& name);
@@ -57,12 +64,16 @@ class Placement {
   Result<Keyspace*> find(const std::string& name);
   // The moves that this object has added.
   const std::vector<Move>& moves() const { return moves_; }
+  // Names the keyspaces without a quorum that move_all() has met.  Empty if there were none.
+  const std::string& problem() const { return problem_; }
 
  private:
   Result<const Host*> named_host(const std::string& name) const;
+  Status check_quorum(const Keyspace& keyspace) const;
   bool is_usable(const Host& host) const;
   const Host* emptiest_host(const Keyspace& keyspace) const;
   Status add_replica(Keyspace* keyspace, const Host& host, size_t position);
+  Status move_to(Keyspace* keyspace, const ReplicaInfo& old, const std::string& to);
   Status move_replica(Keyspace* keyspace, const ReplicaInfo& old, const Host& to);
   bool even_out_replicas();
   bool even_out_leader(Keyspace* keyspace);
@@ -71,7 +82,9 @@ class Placement {
 
   Catalog& catalog_;
   const std::vector<Host> hosts_;
+  Losses losses_;
   std::vector<Move> moves_;
+  std::string problem_;
 };
 
 }  // namespace kvstore::node
