@@ -2,6 +2,7 @@
 #include <filesystem>
 #include <optional>
 
+#include "backup/omitted_keyspaces.hpp"
 #include "base/utc.hpp"
 #include "commands_backup.hpp"
 #include "common/durable_output.hpp"
@@ -141,6 +142,16 @@ Status check_snapshot_output(const std::string& path, bool force, const Io& io) 
   return Status();
 }
 
+void warn_of_omitted_keyspaces(const Options& options, client::Client& client, Io& io) {
+  // A stale snapshot must not wait for a leader.
+  const bool is_stale = options.read.consistency == client::Consistency::kStale;
+  const std::string omitted =
+      is_stale ? backup::kUnnamedKeyspaces : backup::omitted_keyspaces(client);
+  if (omitted.empty()) return;
+  io.err << "Warning: the snapshot has only the keyspace 'default', not " << escape(omitted)
+         << ". Save each with --keyspace.\n";
+}
+
 int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
   const bool to_file = options.file != "-";
   if (Status s = check_snapshot_output(options.file, options.force, io); !s.ok())
@@ -157,6 +168,8 @@ int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
   if (!saved) return fail(options, io, saved.error());
   if (Status s = download.finish(options.force); !s.ok())
     return fail_locally(options, io, s.message());
+  if (download.reader().has_catalog() && options.keyspace.empty())
+    warn_of_omitted_keyspaces(options, client, io);
   if (!to_file) return kExitDone;
   Json document = document_of(download.reader());
   document["server"] = saved->server;

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include "base/codec.hpp"
+#include "kv/records/catalog_record.hpp"
 #include "kv/records/system_records.hpp"
 #include "kv/types.hpp"
 #include "migration/format1.hpp"
@@ -158,6 +159,7 @@ Status SnapshotFileReader::take_pairs(std::span<const SnapshotPair> pairs) {
   for (const SnapshotPair& pair : pairs) {
     if (pair.table == kv::kTableUser) ++keys_;
     if (pair.table != kv::kTableSystem) continue;
+    if (pair.key == kv::kCatalogKey) has_catalog_ = true;
     if (pair.key == kv::kMachineKey)
       has_known_records_ =
           migration::is_format1_machine(pair.value) || kv::decode_machine(pair.value);

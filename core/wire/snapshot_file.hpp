@@ -95,6 +95,8 @@ class SnapshotFileReader {
   // The header's checksum, which identifies the file. 0 until the header has been read.
   uint32_t fingerprint() const { return fingerprint_; }
   uint64_t keys() const { return keys_; }  // user keys at the latest revision
+  // True if the cluster has had other keyspaces.  The file never has their data.
+  bool has_catalog() const { return has_catalog_; }
   // Call after finish().  UNSUPPORTED if the data requires another version of kvstore.
   Status check_feature_level() const;
   uint64_t pairs() const { return stream_ ? stream_->pairs() : 0; }
@@ -115,6 +117,7 @@ class SnapshotFileReader {
   uint64_t keys_ = 0;
   uint32_t feature_level_ = kv::kFeatureLevelMin;
   bool has_known_records_ = true;
+  bool has_catalog_ = false;
   uint64_t bytes_ = 0;
   uint64_t suffix_bytes_ = 0;  // included in bytes_
 };

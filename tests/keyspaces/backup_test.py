@@ -8,8 +8,9 @@ import shutil
 import subprocess
 import time
 
+from backup.agent import Agent
 from harness import BUILD, Cluster, Program, basic, equal, wait_for
-from spaces import await_agreement, client, create, folders, ok, refusal, request, turn_auth_on
+from spaces import await_agreement, client, create, folders, ok, refusal, request, run_client, turn_auth_on
 
 LARGE = secrets.token_bytes(3 << 20)
 
@@ -98,6 +99,24 @@ def test_keyspaces_that_share_a_destination_are_selected_by_name():
         shutil.rmtree(destination / ids["default"])
         done = prune_jobs()
         assert done.returncode != 0 and "(keyspace events), which is not the keyspace 'jobs'" in done.stderr, done
+
+
+def test_a_backup_names_the_keyspaces_that_it_omits():
+    with Cluster(1) as cluster:
+        def warning(*flags):
+            return run_client(node, "snapshot", "save", cluster.dir / "snapshot", "--force", *flags).stderr
+
+        node = cluster[0]
+        for name in "events", "jobs":
+            create(node, name)
+        assert "only the keyspace 'default', not 'events', 'jobs'" in warning()
+        assert "not any other keyspace" in warning("--consistency=stale")
+        equal(warning("--keyspace=default") + warning("--keyspace=jobs"), "")
+        with Agent(cluster, cluster.dir / "backup") as running:
+            wait_for("the warning", lambda: "not 'events', 'jobs'" in running.log_file.read_text())
+        for name in "events", "jobs":
+            ok(node, "DELETE", "/keyspaces/" + name)
+        equal(warning(), "")
 
 
 def test_a_restored_status_key_is_neither_a_backup_nor_an_agent():

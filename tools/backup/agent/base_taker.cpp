@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "backup/omitted_keyspaces.hpp"
 #include "backup/store.hpp"
 #include "seal/sealed_file.hpp"
 #include "wire/snapshot_file.hpp"
@@ -162,6 +163,11 @@ bool BaseTaker::take_base(client::Client& client, const char* reason) {
   session_.set_base_events(download->events.end());
   monitor.log(fmt::format("stored a base ({}): revision {}, {} keys, {} bytes", reason,
                           base.revision, download->reader.keys(), base.bytes));
+  if (download->reader.has_catalog() && session_.options.client.keyspace.empty()) {
+    if (const std::string omitted = omitted_keyspaces(client); !omitted.empty())
+      monitor.log("warning: this backup has only the keyspace 'default', not " + omitted +
+                  ": run an agent with --keyspace for each");
+  }
   return true;
 }
 

@@ -294,5 +294,5 @@ export default {
   statesDiffer: "The states differ. Replace the member whose hash is in the minority.",
   statesIncomplete: "Some members did not return a hash.",
   downloadSnapshot: "Download snapshot", downloadStarted: "The download has started",
-  snapshotBody: "A backup of all keys, users and password hashes. Store it safely.",
+  snapshotBody: "The keys, users and password hashes of this keyspace only. Store it safely.",
 };

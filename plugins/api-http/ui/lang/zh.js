@@ -291,5 +291,5 @@ export default {
   statesDiffer: "状态不一致。请替换哈希与多数不同的成员。",
   statesIncomplete: "部分成员未返回哈希。",
   downloadSnapshot: "下载快照", downloadStarted: "已开始下载",
-  snapshotBody: "此备份包含所有键、用户和密码哈希，请妥善保管。",
+  snapshotBody: "此备份仅包含当前键空间的键、用户和密码哈希，请妥善保管。",
 };
