@@ -123,15 +123,19 @@ void print_contents(const backup::Contents& contents, Io& io) {
 }
 
 // Falls back to the backups without a name, which `default` and earlier releases leave.
-void select_keyspace(const std::string& name, std::vector<backup::Catalog>* clusters, Io& io) {
+Status select_keyspace(const Options& options, std::vector<backup::Catalog>* clusters, Io& io) {
+  const std::string& name = options.keyspace;
   const bool is_named = std::ranges::count(*clusters, name, &backup::Catalog::keyspace) > 0;
   std::erase_if(*clusters, [&](const backup::Catalog& catalog) {
     return catalog.keyspace != (is_named ? name : "");
   });
-  if (!is_named && !clusters->empty() && name != "default") {
-    io.err << "Warning: no backup here names the keyspace '" << name
-           << "'. Those without a name are used, but may be of 'default'.\n";
-  }
+  if (is_named || clusters->empty() || name == "default") return Status();
+  const std::string unknown = "no backup here names the keyspace '" + name + "'";
+  if (options.command == "backup prune" && options.cluster.empty())
+    return invalid(unknown +
+                   ": correct --keyspace, or select a backup without a name by --cluster");
+  io.err << "Warning: " << unknown << ". Those without a name are used, but may be of 'default'.\n";
+  return Status();
 }
 
 // Lists the destination, and keeps only what fits --cluster and --keyspace.
@@ -144,7 +148,7 @@ Result<backup::Contents> read_backups(const Options& options, backup::Destinatio
   });
   if (!options.keyspace.empty() && !contents->clusters.empty()) {
     const std::string found = cluster_text(contents->clusters.front());
-    select_keyspace(options.keyspace, &contents->clusters, io);
+    if (Status s = select_keyspace(options, &contents->clusters, io); !s.ok()) return s;
     if (contents->clusters.empty()) {
       return Status(Code::kNotFound,
                     fmt::format("{} has backups of cluster {}, which is not the keyspace '{}': "
