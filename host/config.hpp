@@ -145,6 +145,7 @@ struct Config {
   std::string initial_cluster_token;
   std::string plugin_dir;  // never empty after finish()
   bool set_etcd_data_aside = false;
+  bool convert_storage = false;
   bool hold_feature_level = false;
   bool checked = false;
   bool core_dumps = false;

@@ -28,7 +28,8 @@ KVS_CONFIG_FIELDS(for_each_section, Config, tls, raft, audit, auth, state_sync, 
 KVS_CONFIG_FIELDS(for_each_key, Config, format, node_id, cluster_name, zone, leader_zones,
                   compatibility, bind_address, advertise_address, metrics_address, data_dir,
                   bootstrap, peers, initial_members, initial_cluster_token, plugin_dir,
-                  set_etcd_data_aside, hold_feature_level, checked, core_dumps, log_level, log_file)
+                  set_etcd_data_aside, convert_storage, hold_feature_level, checked, core_dumps,
+                  log_level, log_file)
 
 KVS_CONFIG_FIELDS(for_each_key, ApiChoice, name, plugin, listen, advertise, keyspace)
 

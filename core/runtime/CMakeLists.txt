@@ -7,6 +7,7 @@ kvs_library(kvstore_runtime
   SOURCES clock.cpp listen_check.cpp node_info.cpp raft_loop.cpp raft_thread.cpp server.cpp thread_pool.cpp
           auth/auth_metrics.cpp auth/auth_startup.cpp auth/auth_verbs.cpp auth/first_catch_up.cpp auth/gate.cpp
           auth/gate_waiting.cpp
+          conversion/conversion.cpp conversion/staged_stores.cpp conversion/store_copy.cpp
           data_dir/ballast.cpp data_dir/damage_mark.cpp data_dir/disk_monitor.cpp data_dir/durable_file.cpp
           data_dir/etcd_folder.cpp data_dir/holdings_file.cpp data_dir/identity_file.cpp data_dir/keyring_file.cpp
           data_dir/startup_checks.cpp data_dir/storage_directory.cpp

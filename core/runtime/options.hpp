@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -111,6 +112,10 @@ struct ProcessOptions : ReplicaOptions {
   uint64_t drain_ms = 2'500;  // Server::stop(): leadership transfer and open requests
   ClusterOptions cluster;
   MasterKeys master_keys;
+  // With convert_storage: the plugins that wrote the directory, where they are not the chosen ones.
+  std::optional<PluginUse> old_log, old_state;
+  // Long steps of Server::start() call it often.  If it returns true, the start is CANCELLED.
+  std::function<bool()> is_stop_requested = [] { return false; };
   PluginUse transport;
   std::vector<ApiUse> apis;
   // Sets `metrics` and `metrics_text` in the options of another keyspace.  Its series must

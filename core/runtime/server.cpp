@@ -12,6 +12,8 @@
 #include "plugin/api.hpp"
 #include "runtime/addresses.hpp"
 #include "runtime/clock.hpp"
+#include "runtime/conversion/conversion.hpp"
+#include "runtime/conversion/staged_stores.hpp"
 #include "runtime/data_dir/ballast.hpp"
 #include "runtime/data_dir/damage_mark.hpp"
 #include "runtime/data_dir/etcd_folder.hpp"
@@ -45,6 +47,7 @@ struct Server::Impl {
   Status prepare_salvage();
   Status open_transport();
   Status open_apis();
+  Status convert_storage();
   Status finish_first_start();
   Status start_apis();
 
@@ -126,9 +129,10 @@ Status Server::Impl::start_parts() {
   if (Status s = check_not_damaged(options.data_dir, salvages); !s.ok()) return s;
   if (Status s = load_identity(); !s.ok()) return s;
   if (Status s = salvages ? prepare_salvage() : Status(); !s.ok()) return s;
-  if (Status s = hosted.claim(options, file, salvages); !s.ok()) return s;
   if (Status s = open_transport(); !s.ok()) return s;
   if (Status s = open_apis(); !s.ok()) return s;
+  if (Status s = convert_storage(); !s.ok()) return s;
+  if (Status s = hosted.claim(options, file, salvages); !s.ok()) return s;
   if (Status s = replica.claim(fresh, restore || restart_options); !s.ok()) return s;
   if (options.sets_etcd_data_aside) {
     if (Status s = set_etcd_folder_aside(options.data_dir); !s.ok()) return s;
@@ -153,8 +157,12 @@ Status Server::Impl::start_parts() {
     each_replica([&](Replica& one) { has_replayed = has_replayed && one.has_replayed(); });
     return failed || has_replayed;
   });
-  hosted.check_catalog([this] { return failed || removed; });
-  return start_apis();
+  bool must_stop = false;
+  hosted.check_catalog([&] {
+    must_stop = options.is_stop_requested();
+    return must_stop || failed || removed;
+  });
+  return must_stop ? Status(Code::kCancelled, "the node was told to stop") : start_apis();
 }
 
 void Server::Impl::each_replica(const std::function<void(Replica&)>& visit) {
@@ -173,6 +181,9 @@ Status Server::Impl::prepare_salvage() {
   }
   host.isolate();
   options.auth.stale_ms_max = 0;  // no leader will ever confirm the access rules
+  // A salvage converts nothing.
+  options.log = std::exchange(options.old_log, {}).value_or(options.log);
+  options.state = std::exchange(options.old_state, {}).value_or(options.state);
   return Status();
 }
 
@@ -185,6 +196,7 @@ Status Server::Impl::load_identity() {
   options.auth.stores_plaintext = keys.keyring() == nullptr;
   if (!options.cluster.initial_members.empty() && awaits_restore_voters(options.data_dir)) {
     restart_options = options;
+    restart_options->old_log = restart_options->old_state = std::nullopt;  // converted by then
     if (Status s = defer_restore(&options); !s.ok()) return s;
   } else {
     Result<std::optional<RestoreFile>> to_restore = find_restore_file(
@@ -204,7 +216,7 @@ Status Server::Impl::load_identity() {
       return {Code::kInvalid, fmt::format("the data directory {} belongs to node '{}', not '{}'",
                                           options.data_dir, file.name, options.name)};
     }
-    if (Status s = check_engines(options, file); !s.ok()) return s;
+    if (Status s = check_engines(with_old_plugins(options), file); !s.ok()) return s;
     if (Status s = check_feature_level(options, file); !s.ok()) return s;
   }
   identity.cluster = file.cluster;
@@ -216,6 +228,17 @@ Status Server::Impl::load_identity() {
     identity.plugins.push_back(fmt::format("{}={}/{}", role, use->id, use->version));
   }
   return Status();
+}
+
+Status Server::Impl::convert_storage() {
+  if (fresh) return Status();
+  if (Status s = settle_staged_stores(options.data_dir, file, keys.keyring()); !s.ok()) return s;
+  if (!options.old_log && !options.old_state) return Status();
+  Conversion conversion(options, keys, &file);
+  if (Status s = conversion.check(); !s.ok()) return s;
+  ballast.release();
+  if (Status s = keys.update(options.master_keys); !s.ok()) return s;
+  return conversion.run();
 }
 
 Status Server::Impl::open_transport() {

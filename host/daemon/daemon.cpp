@@ -43,7 +43,6 @@
 #include "host/tls/service.hpp"
 #include "runtime/audit/log.hpp"
 #include "runtime/data_dir/etcd_folder.hpp"
-#include "runtime/data_dir/identity_file.hpp"
 
 namespace kvstore::host {
 namespace {
@@ -238,6 +237,24 @@ void wait_for_signals(boost::asio::signal_set* signals, boost::asio::io_context*
   });
 }
 
+// Notices a signal to stop before the main loop runs.  That loop still gets the signal too.
+class EarlyStop {
+ public:
+  EarlyStop() {
+    signals_.async_wait(
+        [this](const boost::system::error_code& error, int) { is_requested_ = !error; });
+  }
+  bool is_requested() {
+    loop_.poll();
+    return is_requested_;
+  }
+
+ private:
+  boost::asio::io_context loop_{1};
+  boost::asio::signal_set signals_{loop_, SIGTERM, SIGINT};
+  bool is_requested_ = false;
+};
+
 void refresh_periodically(tls::Service* tls, boost::asio::steady_timer* timer) {
   timer->expires_after(tls->refresh_interval());
   timer->async_wait([=](const boost::system::error_code& error) {
@@ -272,6 +289,8 @@ int serve(const CommandLine& line, node::runtime::ProcessOptions options, tls::S
   };
   // Set up signal handling before the server starts any threads.
   boost::asio::signal_set signals(loop, SIGTERM, SIGINT, SIGHUP);
+  auto early_stop = std::make_unique<EarlyStop>();
+  options.is_stop_requested = [&] { return early_stop && early_stop->is_requested(); };
   boost::asio::steady_timer tls_timer(loop);
   if (tls->table() != nullptr) refresh_periodically(tls, &tls_timer);
   connect_tls(tls, &options);
@@ -301,8 +320,10 @@ int serve(const CommandLine& line, node::runtime::ProcessOptions options, tls::S
                         [&] { reload("the file changed", &server); });
   if (Status s = start_server(&server, notifier); !s.ok()) {
     stop_with_timeout(&server);
-    return report_error(s.message(), exit_code_of(s, line));
+    const bool was_stopped = s.code() == Code::kCancelled && early_stop->is_requested();
+    return report_error(s.message(), was_stopped ? 0 : exit_code_of(s, line));
   }
+  early_stop.reset();
   for (const auto& [name, address] : server.api_addresses()) {
     KVS_LOG(kInfo, "server", "ready api={} address={} raft={}", name, address,
             server.raft_address());
@@ -316,30 +337,6 @@ int serve(const CommandLine& line, node::runtime::ProcessOptions options, tls::S
   KVS_LOG(kInfo, "server", "stopped");
   notifier.send("STATUS=stopped");
   return exit_code;
-}
-
-// Returns the name of the plugin in plugin_dir with the given id, or `otherwise` if there is none.
-// For a new data directory the id is empty, and no plugins are loaded.
-std::string name_of(const std::string& id, const char* otherwise, Loader* loader) {
-  if (id.empty()) return otherwise;
-  for (const std::string& name : loader->available()) {
-    const Result<PluginInfo> info = loader->inspect(name);
-    if (info && info->id == id) return name;
-  }
-  return otherwise;
-}
-
-// Chooses the log and state plugins if the configuration does not name them.
-void choose_storage(Config* config, Loader* loader) {
-  // Ignore errors here.  The server reports an unreadable directory or a plugin mismatch.
-  const auto found = node::runtime::read_identity(config->data_dir);
-  const auto known = found && *found ? **found : node::runtime::IdentityFile();
-  if (config->log.plugin.empty()) {
-    config->log.plugin = name_of(known.log_plugin, "log-file", loader);
-  }
-  if (config->state.plugin.empty()) {
-    config->state.plugin = name_of(known.state_plugin, "storage-leveldb", loader);
-  }
 }
 
 // Prints the configuration, including default plugin options if the plugins can be loaded.
@@ -365,7 +362,7 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
                      Loader* loader, Services* services, Metrics* metrics, tls::Service* tls,
                      LogOutput* log) {
   Config config = line.config;
-  choose_storage(&config, loader);
+  const std::vector<EngineChange> changes = choose_storage(&config, loader);
   if (Status s = check_no_secret_flags(config, line.flag_keys, loader); !s.ok()) {
     return report_error(s.message(), kExitUsage);
   }
@@ -380,6 +377,8 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
   if (Status s = tls->load(); !s.ok()) return report_error(s.message(), kExitUsage);
   auto options = make_server_options(config, loader, services, metrics, KVS_VERSION);
   if (!options) return report_error(line.config_prefix + options.status().message(), kExitUsage);
+  status = load_old_plugins(config, changes, loader, services, &*options);
+  if (!status.ok()) return report_error(status.message(), kExitUsage);
   KeySources key_sources;
   auto keys = load_master_keys(config.encryption, &key_sources);
   if (!keys) return report_error(line.config_prefix + keys.status().message(), kExitUsage);
@@ -396,6 +395,8 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
     if (Status s = check_etcd_data(config); !s.ok())
       return report_error("no setting is wrong, but " + s.message(), 1);
     std::printf("the configuration is valid\n");
+    std::fflush(stdout);
+    for (const EngineChange& change : changes) report_error(change.describe(config), 0);
     return 0;
   }
   node::runtime::AuditLog audit(make_audit_options(config), metrics->table());

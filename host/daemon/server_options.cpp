@@ -144,6 +144,23 @@ Result<PluginUse> describe(const std::string& plugin, const std::string& instanc
   return use;
 }
 
+// Loads a plugin for the role of `load`, a method of Loader.
+struct UsePlugin {
+  Status operator()(const PluginChoice& choice, auto load, const char* pointer,
+                    PluginUse* into) const {
+    auto table = (loader->*load)(choice.plugin, choice.options_json, pointer);
+    if (!table) return table.status();
+    Result<PluginUse> described =
+        describe(choice.plugin, choice.plugin, *table, choice.options_json, loader, services);
+    if (!described) return described.status();
+    *into = std::move(*described);
+    return Status();
+  }
+
+  Loader* loader;
+  Services* services;
+};
+
 // A plugin that knows nothing of TLS would serve in clear text.
 void require_tls_support(const TlsConfig& tls, uint32_t role, PluginUse* use) {
   const uint32_t mode = tls.mode(role);
@@ -245,16 +262,7 @@ Result<ProcessOptions> make_server_options(const Config& config, Loader* loader,
             config.bind_address);
   }
 
-  auto use = [&](const PluginChoice& choice, auto load, const char* pointer,
-                 PluginUse* into) -> Status {
-    auto table = (loader->*load)(choice.plugin, choice.options_json, pointer);
-    if (!table) return table.status();
-    Result<PluginUse> described =
-        describe(choice.plugin, choice.plugin, *table, choice.options_json, loader, services);
-    if (!described) return described.status();
-    *into = std::move(*described);
-    return Status();
-  };
+  const UsePlugin use{loader, services};
   if (Status s = use(config.log, &Loader::log, "/log/options", &out.log); !s.ok()) return s;
   if (Status s = use(config.state, &Loader::state, "/state/options", &out.state); !s.ok()) return s;
   Status s = use(config.transport, &Loader::transport, "/transport/options", &out.transport);
@@ -273,6 +281,22 @@ Result<ProcessOptions> make_server_options(const Config& config, Loader* loader,
         {std::move(*described), choice.name, choice.listen, choice.advertise, choice.keyspace});
   }
   return out;
+}
+
+Status load_old_plugins(const Config& config, const std::vector<EngineChange>& changes,
+                        Loader* loader, Services* services, ProcessOptions* out) {
+  if (!config.convert_storage) return Status();
+  const UsePlugin use{loader, services};
+  const char* const where = "the default options of the old plugin";
+  for (const EngineChange& change : changes) {
+    if (change.old_plugin.empty()) return invalid(change.describe(config));
+    const PluginChoice old{change.old_plugin};
+    Status status = change.role == "log"
+                        ? use(old, &Loader::log, where, &out->old_log.emplace())
+                        : use(old, &Loader::state, where, &out->old_state.emplace());
+    if (!status.ok()) return status;
+  }
+  return Status();
 }
 
 }  // namespace kvstore::host

@@ -3,6 +3,7 @@
 
 #include "base/status.hpp"
 #include "host/config.hpp"
+#include "host/daemon/storage_choice.hpp"
 #include "host/loader.hpp"
 #include "host/metrics.hpp"
 #include "host/services.hpp"
@@ -20,5 +21,8 @@ node::runtime::AuditOptions make_audit_options(const Config& config);
 Result<node::runtime::ProcessOptions> make_server_options(const Config& config, Loader* loader,
                                                           Services* services, Metrics* metrics,
                                                           const std::string& version);
+// With convert_storage, loads the plugins that the changes replace, with their default options.
+Status load_old_plugins(const Config& config, const std::vector<EngineChange>& changes,
+                        Loader* loader, Services* services, node::runtime::ProcessOptions* out);
 
 }  // namespace kvstore::host

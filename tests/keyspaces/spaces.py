@@ -67,12 +67,13 @@ def turn_auth_on(cluster):
     ok(cluster[0], "PUT", "/auth", {"state": "on", "force": True})
 
 
-def encrypted_node():
-    cluster = Cluster(settings={"auth.hash_cost": 1})
+def encrypted_node(size=1):
+    cluster = Cluster(size, settings={"auth.hash_cost": 1})
     key = cluster.dir / "master.key"
     key.write_bytes(base64.b64encode(secrets.token_bytes(32)))
     key.chmod(0o600)
-    cluster[0].settings["encryption.key"] = f"file:{key}"
+    for node in cluster.nodes:
+        node.settings["encryption.key"] = f"file:{key}"
     return cluster
 
 

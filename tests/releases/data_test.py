@@ -34,10 +34,11 @@ WRITING_CALLS = ("write,pwrite64,fsync,fdatasync,ftruncate,fallocate,rename,mkdi
                  "rmdir")
 
 
-def prepared_node(expected):
+def prepared_node(expected, *flags):
     for arguments in expected.get("client_commands", []):
         run(CLIENT, *arguments)
-    return NODES[expected.get("program", "kvstore-server")](expected["server_args"])
+    return NODES[expected.get("program", "kvstore-server")](
+        [*expected["server_args"], *flags])
 
 
 def check_config(expected):
@@ -101,10 +102,10 @@ def start_traced(node, *options):
     return has_started()
 
 
-def moments_of(name):
+def moments_of(name, *flags):
     """Returns every call by which the main thread changes a file during the first start."""
     with unpacked(name) as expected:
-        assert start_traced(prepared_node(expected), "-e", "trace=" + WRITING_CALLS)
+        assert start_traced(prepared_node(expected, *flags), "-e", "trace=" + WRITING_CALLS)
         wait_for("the end of the trace", lambda: "+++ killed" in Path("trace").read_text())
         calls = collections.Counter(re.findall(r"^(\w+)\(", Path("trace").read_text(), re.M))
     return {call: range(1, count + 1) for call, count in calls.items()}

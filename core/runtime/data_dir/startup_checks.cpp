@@ -17,8 +17,8 @@ Status check_engines(const ReplicaOptions& options, const IdentityFile& known) {
     if (*was == *is) continue;
     return {Code::kIncompatible,
             fmt::format("the {0} in {1} was written by {2} and cannot be opened with {3}: set "
-                        "{0}.plugin to the original plugin; or, to change the engine, remove the "
-                        "node from the cluster, empty the directory and add it again",
+                        "{0}.plugin to the original plugin; or, to change the engine, name the new "
+                        "one and set convert_storage=true",
                         role, options.data_dir, *was, *is)};
   }
   return Status();

@@ -65,6 +65,13 @@ std::string plugin_id_of(const std::string& engine) {
 
 }  // namespace
 
+Result<std::string> storage_plugin_of(const std::string& path) {
+  const Result<std::optional<StorageMarker>> found = read_storage_marker(path);
+  if (!found) return found.status();
+  const std::optional<StorageMarker>& marker = *found;
+  return marker && !marker->is_creating ? plugin_id_of(marker->engine) : std::string();
+}
+
 Result<StorageDirectory> StorageDirectory::claim(const std::string& path, StorageOwner owner,
                                                  bool may_create) {
   std::error_code error;

@@ -19,6 +19,9 @@ struct StorageOwner {
   uint32_t next_format = 0;  // see kvs_state_api
 };
 
+// Returns the id of the plugin whose instance is in the directory, or "" if there is none.
+Result<std::string> storage_plugin_of(const std::string& path);
+
 // Lifecycle: call claim(), and open the plugin's instance with KVS_STORAGE_CREATE if is_new(). Then
 // call finish_open(), before the first write.  Close the instance before destroying this
 // object.

@@ -11,12 +11,12 @@ constexpr uint64_t kJournalGroup = UINT64_MAX;
 }  // namespace
 
 Status SharedLog::check(const ReplicaOptions& options) {
-  return StoreOpener().claim_journal(options, /*may_create=*/false);
+  return StoreOpener().claim_log(options, /*may_create=*/false, "journal");
 }
 
 Status SharedLog::open(ReplicaOptions options, const KeyringFile& keys, bool may_create,
                        FatalFn fatal) {
-  if (Status s = folder_.claim_journal(options, may_create); !s.ok()) return s;
+  if (Status s = folder_.claim_log(options, may_create, "journal"); !s.ok()) return s;
   options.group = kJournalGroup;
   Status status = folder_.open_log(options, keys, &store_);
   if (status.ok())

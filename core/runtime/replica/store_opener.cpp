@@ -77,15 +77,26 @@ Status StoreOpener::claim(const ReplicaOptions& options, bool is_fresh, bool res
 Status StoreOpener::open(const ReplicaOptions& options, const KeyringFile& keys,
                          plugin::LogStore* log, plugin::StateStore* state) {
   if (Status s = open_log(options, keys, log); !s.ok()) return s;
+  return open_state(options, keys, state);
+}
+
+Status StoreOpener::open_state(const ReplicaOptions& options, const KeyringFile& keys,
+                               plugin::StateStore* state) {
   const Status s = open_store<kvs_state_api>(options, options.state, keys, &state_dir_, state);
   if (!s.ok()) return store_failed(options, "state", options.state, s);
   if (state_dir_.has_next_format()) state->upgrade();
   return Status();
 }
 
-Status StoreOpener::claim_journal(const ReplicaOptions& options, bool may_create) {
+Status StoreOpener::claim_state(const ReplicaOptions& options, bool may_create) {
+  const Status s = claim_store<kvs_state_api>(options.data_dir + "/state", options.state,
+                                              may_create, &state_dir_);
+  return s.ok() ? s : store_failed(options, "state", options.state, s);
+}
+
+Status StoreOpener::claim_log(const ReplicaOptions& options, bool may_create, const char* folder) {
   const Status s =
-      claim_store<kvs_log_api>(options.data_dir + "/journal", options.log, may_create, &log_dir_);
+      claim_store<kvs_log_api>(options.data_dir + '/' + folder, options.log, may_create, &log_dir_);
   return s.ok() ? s : store_failed(options, "log", options.log, s);
 }
 

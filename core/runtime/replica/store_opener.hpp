@@ -22,9 +22,12 @@ class StoreOpener {
   Status claim(const ReplicaOptions& options, bool is_fresh, bool restores);
   Status open(const ReplicaOptions& options, const KeyringFile& keys, plugin::LogStore* log,
               plugin::StateStore* state);
-  // For the log in the folder `journal`, call these two instead.
-  Status claim_journal(const ReplicaOptions& options, bool may_create);
+  // For a single store, call these instead.  The journal is a log.
+  Status claim_log(const ReplicaOptions& options, bool may_create, const char* folder = "log");
+  Status claim_state(const ReplicaOptions& options, bool may_create);
   Status open_log(const ReplicaOptions& options, const KeyringFile& keys, plugin::LogStore* log);
+  Status open_state(const ReplicaOptions& options, const KeyringFile& keys,
+                    plugin::StateStore* state);
   // Lets the state use its plugin's next format, if no earlier release supports a cluster of this
   // feature level.  A failure is only logged, because the older format works too.  [any-thread]
   void upgrade_state(uint32_t feature_level, plugin::StateStore* state);
