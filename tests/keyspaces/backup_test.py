@@ -3,13 +3,15 @@
 Method: the commands of docs/keyspaces.md and docs/disaster-recovery.md, against real servers.
 """
 import json
+import os
 import secrets
 import shutil
 import subprocess
 import time
+from pathlib import Path
 
-from backup.agent import Agent
-from harness import BUILD, Cluster, Program, basic, equal, wait_for
+from backup.agent import Agent, with_small_disks
+from harness import BUILD, MIB, Cluster, Program, basic, equal, wait_for
 from spaces import await_agreement, client, create, folders, ok, refusal, request, run_client, turn_auth_on
 
 LARGE = secrets.token_bytes(3 << 20)
@@ -180,6 +182,62 @@ def test_a_failed_restore_harms_nothing():
         client(node, "keyspace", "delete", "damaged", "--force")
         shutil.rmtree(node.data_dir / "restores")
         restore(cluster, node, "damaged", "snapshot", "restore", file)
+
+
+def back_up(node, destination, base_mib, changes_mib):
+    def fill(prefix, mib):
+        return [ok(node, "PUT", f"/kv/{prefix}{number}", secrets.token_bytes(MIB // 2))["revision"]
+                for number in range(2 * mib)][-1]
+
+    fill("base", base_mib)
+    with agent(node, "default", destination):
+        wait_for("the base", lambda: list(destination.rglob("*.snapshot")))
+        revision = fill("change", changes_mib)
+        wait_for("the changes", lambda: any(
+            int(file.name.split("-")[1]) >= revision for file in destination.rglob("*.changes")), 120)
+
+
+def test_a_restore_that_does_not_fit_harms_nothing():
+    cluster = Cluster()
+    node, command = cluster[0], cluster[0].command
+    node.command = lambda: [*with_small_disks("1g,mode=700", node.data_dir), *command()]
+    with Cluster() as source, cluster:
+        back_up(source[0], source.dir / "backup", 40, 100)
+        disk = Path(f"/proc/{node.process.pid}/root{node.data_dir}")
+        client(node, "backup", "restore", "--from", source.dir / "backup", "--data-dir", source[0].data_dir,
+               "--as-keyspace=copy")
+        shutil.copytree(source[0].data_dir / "restores", disk / "restores")
+        for free_mib in 370, 300:  # enough for the base alone; not even for that
+            with open(disk / f"filler{free_mib}", "w") as filler:
+                os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(disk).free - free_mib * MIB)
+            client(node, "keyspace", "create", "copy", "--restore-on=node1", code=3)
+            assert "does not fit" in client(node, "keyspace", "get", "copy")
+            equal(list(disk.glob("replicas/*")), [])
+            client(node, "keyspace", "delete", "copy", "--force")
+        assert "low disk space" not in node.log()
+        for filler in disk.glob("filler*"):
+            filler.unlink()
+        client(node, "keyspace", "create", "copy", "--restore-on=node1")
+        equal(ok(node, "GET", "/keyspaces/copy/kv/change199?raw"), ok(source[0], "GET", "/kv/change199?raw"))
+
+
+def test_a_restore_does_not_delay_the_apis():
+    with Cluster() as cluster:
+        node, file = cluster[0], cluster.dir / "snapshot"
+        ok(node, "PUT", "/kv/k", "v")
+        client(node, "snapshot", "save", file)
+        client(node, "snapshot", "restore", file, "--data-dir", node.data_dir, "--as-keyspace=copy")
+        plan = node.data_dir / "restores/copy/restore.json"
+        text = plan.read_text()
+        plan.unlink()
+        os.mkfifo(plan)  # the restore waits here
+        request(node, "POST", "/keyspaces?timeout=1s", {"name": "copy", "restore_on": node.name})
+        wait_for("the restore", lambda: folders(node))
+        node.kill()
+        node.restart()
+        equal(ok(node, "GET", "/keyspaces/copy")["problem"], "'copy' is being restored")
+        plan.write_text(text)
+        equal(client(node, "--keyspace=copy", "get", "k"), "v\n")
 
 
 def test_a_lost_quorum_is_salvaged():

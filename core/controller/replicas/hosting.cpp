@@ -8,7 +8,7 @@ namespace kvstore::node {
 Status Hosting::update(const CatalogPtr& catalog) {
   Status first;
   const auto note = [&first](Status status) {
-    if (first.ok()) first = std::move(status);
+    if (!status.ok() && (first.ok() || first.code() == Code::kCancelled)) first = std::move(status);
   };
   // Save first: a restart with an older catalog would miss the files of a deleted replica.
   if (catalog->version > record_.catalog->version) note(save({catalog, record_.newest_created}));

@@ -27,6 +27,7 @@ class HostingPort {
   virtual Status save(const HostingRecord& record) = 0;
   // Creates the stores, in place of any remains of an earlier attempt.  See first_entry().
   // INVALID, without leaving a file, if its backup cannot be restored.  The replica is then lost.
+  // CANCELLED if the restore is put off.
   virtual Status create(const Keyspace& keyspace, raft::NodeId replica) = 0;
   virtual Status start(const CatalogPtr& catalog, raft::NodeId replica) = 0;
   // Stops the replica if it runs, and deletes its files.  The deletion may finish later.
@@ -43,7 +44,7 @@ class Hosting {
       : node_(node), port_(port), record_(std::move(record)), on_disk_(std::move(on_disk)) {}
 
   // Follows `catalog`, unless it has seen a newer one.  After an error, it does what it still can
-  // and returns the first one.  Call it again later.
+  // and returns the first one, but CANCELLED only if there is no other.  Call it again later.
   Status update(const CatalogPtr& catalog);
 
   const HostingRecord& record() const { return record_; }

@@ -56,17 +56,18 @@ Status adopt_state(const Keyspace& keyspace, uint64_t term, plugin::StateStore* 
   return state->sync().status();
 }
 
-Status restore_stores(const Keyspace& keyspace, const std::string& backup, const seal::KeyPtr& key,
-                      plugin::LogStore* log, plugin::StateStore* state) {
-  if (::access((backup + '/' + wire::kRestoreFileName).c_str(), R_OK) != 0) {
+Status restore_stores(const Keyspace& keyspace, const StagedBackup& backup, plugin::LogStore* log,
+                      plugin::StateStore* state) {
+  if (::access((backup.folder + '/' + wire::kRestoreFileName).c_str(), R_OK) != 0) {
     return invalid(fmt::format(
         "{} has no backup that the server can read: run a restore command with --as-keyspace {}",
-        backup, keyspace.name));
+        backup.folder, keyspace.name));
   }
   const Result<std::optional<RestoreFile>> found =
-      find_restore_file(backup, nullptr, /*bootstrap=*/true, key);
+      find_restore_file(backup.folder, nullptr, /*bootstrap=*/true, backup.key,
+                        [&] { return backup.may_continue(state->disk_bytes_needed()); });
   if (!found) return found.status();
-  if (!found->has_value()) return invalid(backup + " was emptied meanwhile");
+  if (!found->has_value()) return invalid(backup.folder + " was emptied meanwhile");
   const RestoreFile& file = **found;
   Status status = restore_state(file, state, keyspace.founders);
   if (status.ok()) status = adopt_state(keyspace, file.header.last.term.value, state);
@@ -76,8 +77,7 @@ Status restore_stores(const Keyspace& keyspace, const std::string& backup, const
 }  // namespace
 
 Status create_stores(const ReplicaOptions& options, const KeyringFile& keys,
-                     const Keyspace& keyspace, raft::NodeId replica, const std::string& backup,
-                     const seal::KeyPtr& backup_key) {
+                     const Keyspace& keyspace, raft::NodeId replica, const StagedBackup& backup) {
   const LogScope scope(&options.keyspace);
   StoreOpener stores;
   plugin::LogStore log;
@@ -85,11 +85,11 @@ Status create_stores(const ReplicaOptions& options, const KeyringFile& keys,
   Status status = remove_replica_folder(options.data_dir);
   if (status.ok()) status = stores.claim(options, /*is_fresh=*/true, /*restores=*/false);
   if (status.ok()) status = stores.open(options, keys, &log, &state);
-  if (status.ok() && !backup.empty()) {
+  if (status.ok() && !backup.folder.empty()) {
     stores.upgrade_state(kv::kKeyspacesLevel, &state);
-    status = restore_stores(keyspace, backup, backup_key, &log, &state);
+    status = restore_stores(keyspace, backup, &log, &state);
     // A backup that is unusable or too large must not stop the node, or hold up other keyspaces.
-    if (!status.ok()) status = invalid(status.message());
+    if (!status.ok() && status.code() != Code::kCancelled) status = invalid(status.message());
   } else if (const std::optional<raft::Entry> entry = first_entry(keyspace, replica);
              status.ok() && entry) {
     status = write_first_entry(*entry, &log);

@@ -1,6 +1,8 @@
 // Creates the stores of a new replica: empty, with the first entry, or from a backup.
 #pragma once
 
+#include <cstdint>
+#include <functional>
 #include <string>
 
 #include "controller/keyspaces/catalog.hpp"
@@ -9,10 +11,17 @@
 
 namespace kvstore::node::runtime {
 
-// See HostingPort::create().  `options` are those of the replica.  If it restores the keyspace,
-// `backup` is the directory that a restore command has written.  Otherwise it is empty.
+// The backup from which a replica restores its keyspace.
+struct StagedBackup {
+  std::string folder;  // written by a restore command; empty if there is nothing to restore
+  seal::KeyPtr key;
+  // Is called often, with the disk space that the new state still needs for its writes.  An error
+  // ends the restore: CANCELLED until the next start, and any other for good.
+  std::function<Status(uint64_t needed_bytes)> may_continue;
+};
+
+// See HostingPort::create().  `options` are those of the replica.
 Status create_stores(const ReplicaOptions& options, const KeyringFile& keys,
-                     const Keyspace& keyspace, raft::NodeId replica, const std::string& backup,
-                     const seal::KeyPtr& backup_key);
+                     const Keyspace& keyspace, raft::NodeId replica, const StagedBackup& backup);
 
 }  // namespace kvstore::node::runtime

@@ -20,6 +20,9 @@ namespace {
 
 constexpr std::chrono::seconds kHostingRetry{1};
 constexpr uint64_t kCatalogAgeMsMax = 3'000;  // a host-only node is polled every second
+// A restore leaves this much above the reserve, for the files that its stores write when they
+// close.
+constexpr uint64_t kRestoreMarginBytes = 32 << 20;
 
 // Keeps the replica alive while the transport has its stream.
 class ReplicaStream final : public plugin::RxStream {
@@ -128,6 +131,7 @@ Status ReplicaSet::start(const Identity& identity) {
       topology_ = std::make_shared<Topology>(Topology{catalog_, identity, {}});
   }
   if (Status s = follow_catalog(); !s.ok()) return s;
+  is_starting_ = false;
   thread_ = std::thread([this] { run(); });
   return Status();
 }
@@ -359,6 +363,7 @@ Status ReplicaSet::follow_catalog() {
   Status status = hosting_->update(catalog);
   drop_deleted_writes();
   must_repeat_ = !close_unused(/*waits=*/false) || !status.ok();
+  if (status.code() == Code::kCancelled) return Status();  // a restore was put off
   const bool may_pass = status.code() == Code::kNoSpace || status.code() == Code::kNoMemory ||
                         (status.code() == Code::kBusy && lacks_room_);
   if (std::exchange(last_problem_, status.message()) != status.message() && may_pass)
@@ -397,6 +402,27 @@ Status ReplicaSet::make_room() {
   if (running().size() + doomed_.size() < Catalog::kNodeReplicasMax) return Status();
   lacks_room_ = true;
   return {Code::kBusy, "clients still use a deleted replica, whose place this one needs"};
+}
+
+// A restore gives up before it reaches the reserve.  There, the other keyspaces would refuse puts
+// and drop their history, and on a full disk this thread would wait forever.
+Status ReplicaSet::may_restore(raft::NodeId replica, const std::string& backup,
+                               uint64_t needed_bytes) const {
+  {
+    const std::lock_guard lock(mutex_);
+    if (is_stopping_ || catalog_->has_dropped(replica))
+      return {Code::kCancelled, "the restore was interrupted"};
+  }
+  const Result<uint64_t> free = free_bytes_of(folders_.at(replica));
+  if (!free) return free.status();
+  const uint64_t reserve = options_.node.disk_reserve_bytes;
+  if (available_bytes(*free, needed_bytes_, reserve) >=
+      reserve + kRestoreMarginBytes + needed_bytes)
+    return Status();
+  return {Code::kNoSpace,
+          fmt::format("the backup of {} MiB does not fit: the restore stopped with {} MiB free, to "
+                      "protect the reserve of {} MiB. Add disk space, or move {} to another node",
+                      used_bytes_of(backup) >> 20, *free >> 20, reserve >> 20, backup)};
 }
 
 // The file `keyspaces` records the journal before it gets a write, so that its loss is noticed.
@@ -449,8 +475,12 @@ Status ReplicaSet::create(const Keyspace& keyspace, raft::NodeId replica) {
             "{} is not used: to restore it, delete the keyspace and create it with --restore-on {}",
             staged, options_.name);
   }
-  status = create_stores(options_for(keyspace, replica), *keys_, keyspace, replica, backup,
-                         options_.master_keys.restore_key);
+  const ReplicaOptions options = options_for(keyspace, replica);
+  // A restore takes long, and only the APIs can cancel it.
+  if (is_starting_ && !backup.empty()) return {Code::kCancelled, "the node is starting"};
+  status = create_stores(options, *keys_, keyspace, replica,
+                         {backup, options_.master_keys.restore_key,
+                          std::bind_front(&ReplicaSet::may_restore, this, replica, backup)});
   if (status.ok()) used_backup_ = backup;
   if (status.code() == Code::kInvalid) failed_restores_[replica] = status.message();
   return in_keyspace(keyspace, status);

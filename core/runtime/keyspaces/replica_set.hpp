@@ -71,6 +71,8 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   // See kvs_engine.calls_end.
   void end_calls() const;
   void on_topology(const TopologyPtr& topology);
+  // The disk space that the running replicas, including that of `default`, need for accepted work.
+  void set_needed_bytes(uint64_t bytes) { needed_bytes_ = bytes; }
   void set_history(const HistoryLimits& history);
 
   void on_frames(std::span<const IncomingMessage> messages) override;
@@ -90,6 +92,7 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   Status follow_catalog();
   bool close_unused(bool waits);
   Status make_room();
+  Status may_restore(raft::NodeId replica, const std::string& backup, uint64_t needed_bytes) const;
   Status open_shared_log();
   void drop_deleted_writes();
   ReplicaOptions options_for(const Keyspace& keyspace, raft::NodeId replica);
@@ -104,6 +107,7 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   RaftLoop loop_;
   SharedSender sender_;
   std::atomic<bool> has_replicas_{false};  // spares a cluster without keyspaces the mutex
+  std::atomic<uint64_t> needed_bytes_{0};
 
   // The server's thread until start() returns, then `kvs-keyspaces`.
   raft::NodeId node_;
@@ -120,6 +124,7 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   std::string last_problem_;    // as logged
   bool lacks_room_ = false;     // in this pass of follow_catalog()
   bool must_repeat_ = false;
+  bool is_starting_ = true;  // on the server's thread
   std::thread thread_;
 
   mutable std::mutex mutex_;  // guards what follows

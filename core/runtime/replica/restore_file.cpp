@@ -78,7 +78,10 @@ Status read_plaintext(const std::string& path, const seal::KeyPtr& key, seal::Fi
 // Feeds the whole file to the reader, or only the header if `whole` is false.
 Status read_file(const RestoreFile& file, bool whole, wire::SnapshotFileReader* reader) {
   const auto has_enough = [&] { return !whole && reader->header() != nullptr; };
-  const auto feed = [&](Bytes plaintext) { return reader->feed(plaintext); };
+  const auto feed = [&](Bytes plaintext) {
+    if (Status s = file.may_continue(); !s.ok()) return s;
+    return reader->feed(plaintext);
+  };
   const Status read = read_plaintext(file.path, file.key, feed, has_enough);
   return read.ok() && !has_enough() ? with_path(file.path, reader->finish()) : read;
 }
@@ -174,6 +177,7 @@ Status replay_changes(const RestoreFile& file, plugin::StateStore* state) {
       KVS_LOG(kInfo, "restore", "replaying changes: at revision {} of {}", replayer->revision(),
               changes.last_revision);
     }
+    if (Status s = file.may_continue(); !s.ok()) return s;
     return reader.feed(plaintext);
   };
   if (Status s = read_plaintext(changes.path, file.key, feed, [] { return false; }); !s.ok())
@@ -345,13 +349,14 @@ Status check_may_join(const ProcessOptions& options, const wire::ClusterId& clus
 
 Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir,
                                                      const IdentityFile* known, bool bootstrap,
-                                                     seal::KeyPtr key) {
+                                                     seal::KeyPtr key, RestoreCheck may_continue) {
   if (!is_present(data_dir, wire::kRestoreFileName)) {
     if (Status s = check_leftovers(data_dir, known == nullptr); !s.ok()) return s;
     return std::optional<RestoreFile>();
   }
   RestoreFile found;
   found.key = std::move(key);
+  found.may_continue = std::move(may_continue);
   found.path = data_dir + "/" + wire::kRestoreFileName;
   const bool has_voters = known != nullptr && is_present(data_dir, kVotersName);
   const bool creates = has_voters ? !known->restored_file : known == nullptr && bootstrap;
@@ -422,8 +427,10 @@ Status restore_state(const RestoreFile& file, plugin::StateStore* state,
   }
   const kvs_log_id at{file.header.last.term.value, file.header.last.index.value};
   if (Status s = restore->commit({at.term, at.index, configuration.encode()}); !s.ok()) return s;
-  const Status migrated = migrate_state(
-      state, [&](plugin::Restore* to, auto pairs) { return put_renewed(to, file, pairs); });
+  const Status migrated = migrate_state(state, [&](plugin::Restore* to, auto pairs) {
+    if (Status s = file.may_continue(); !s.ok()) return s;
+    return put_renewed(to, file, pairs);
+  });
   if (!migrated.ok()) return with_path(file.path, migrated);
   KVS_LOG(kInfo, "restore", "restored state from {}: index={} revision={} keys={}", file.path,
           at.index, file.header.revision, reader.keys());

@@ -22,6 +22,7 @@
 // it continues with step 6. check_may_join() limits this.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 
@@ -36,6 +37,12 @@
 #include "wire/snapshot_file.hpp"
 
 namespace kvstore::node::runtime {
+
+// Is called before each piece of work.  An error ends the restore.
+using RestoreCheck = std::function<Status()>;
+inline Status always_continue() {
+  return Status();
+}
 
 // A verified snapshot file.
 struct RestoreFile {
@@ -56,6 +63,7 @@ struct RestoreFile {
   std::optional<Changes> changes;
   bool drops_users = false;  // omit the access rules; for `backup verify --restore`
   std::optional<raft::Configuration> voters;  // from save_restore_voters()
+  RestoreCheck may_continue = always_continue;
 };
 
 // Returns true if there is a file to restore, and save_restore_voters() has not been called.
@@ -79,7 +87,8 @@ Status check_may_join(const ProcessOptions& options, const wire::ClusterId& clus
 // remedy.
 Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir,
                                                      const IdentityFile* known, bool bootstrap,
-                                                     seal::KeyPtr key = nullptr);
+                                                     seal::KeyPtr key = nullptr,
+                                                     RestoreCheck may_continue = always_continue);
 
 // Call before step 2. INVALID if the stores contain data other than from an earlier attempt to
 // restore the same file.
