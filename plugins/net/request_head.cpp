@@ -193,13 +193,30 @@ void RequestHead::parse(std::string_view head) {
   query_ = target.substr(std::min(path_.size() + 1, target.size()));
   // Reading the fields is most of the work, and many clients repeat them in every request.
   if (!rest.empty() && rest == kept_fields_ && version == getVersion()) return;
-  kept_fields_.clear();
   setVersion(text.assign(version));
-  read_fields(rest);
+  text = kept_fields_;
+  kept_fields_.clear();
+  if (text.empty() || !update_values(text, rest)) read_fields(rest);
   take_connection();
   take_length();
   take_expect();
   if (rest.size() <= kKeptFieldsBytesMax) kept_fields_ = rest;
+}
+
+// Often only a length or a trace id has changed. Returns false if the names differ too.
+bool RequestHead::update_values(std::string_view old_fields, std::string_view fields) {
+  while (!old_fields.empty()) {
+    const std::string_view old_line = next_line(&old_fields), line = next_line(&fields);
+    if (line == old_line) continue;
+    const std::string_view name = old_line.substr(0, old_line.find(':'));
+    const auto has_name = [name](const auto& field) { return is_same_name(field.first, name); };
+    if (std::count_if(begin(), end(), has_name) != 1) return false;
+    if (!line.starts_with(old_line.substr(0, name.size() + 1))) return false;
+    // Poco offers only constant iterators, and set() would allocate.
+    const_cast<std::string&>(std::find_if(begin(), end(), has_name)->second) =
+        sdk::trim(line.substr(name.size() + 1));
+  }
+  return true;
 }
 
 // Poco reads the first fields. The others are added afterwards, so repeated ones keep their order.

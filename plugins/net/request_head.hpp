@@ -50,6 +50,7 @@ class RequestHead final : public Poco::Net::HTTPRequest {
   bool expects_continue() const { return expects_continue_; }
 
  private:
+  bool update_values(std::string_view old_fields, std::string_view fields);
   void read_fields(std::string_view fields);
   void take_connection();
   void take_length();

@@ -100,6 +100,9 @@ void seed_http_head(Seeds* out) {
       "Content-Type: application/json\r\nExpect: 100-continue\r\n\r\n"
       "GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\n");
   out->push_back("\2POST http://h:1/x HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n");
+  out->push_back(
+      "\4PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\nX: a\r\nx: b\r\n\r\n"
+      "PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: 22\r\nX: a\r\nx: b\r\n\r\n");
   out->push_back("\2OPTIONS * HTTP/1.1\r\nHost: h\r\nConnection: close\r\nX-Y:\r\n\r\n");
   out->push_back("\3" + std::string(32, 'M') + " / HTTP/1.0\r\n" + std::string(256, 'n') +
                  ": \xff\r\nX: =?utf-8?Q?a?=\r\nY: \va\f\r\nX: b\r\n\r\n");

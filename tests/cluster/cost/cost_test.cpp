@@ -109,12 +109,12 @@ class Clients {
   // Sends one request on each connection, and then reads all responses.  Returns false if the
   // server could run between two of the requests, and so split them into several batches.
   bool burst(const std::string& method, size_t connections, bool has_new_fields = false) {
-    if (has_new_fields) ++field_value_;
+    if (has_new_fields) ++field_number_;
     const std::string body = method == "PUT" ? pattern(kValueBytes, 1) : "";
     const std::string rest =
         " HTTP/1.1\r\nHost: 127.0.0.1\r\nAccept: application/octet-stream\r\n"
-        "X-Number: " +
-        std::to_string(field_value_) + "\r\nContent-Length: " + std::to_string(body.size()) +
+        "X-" +
+        std::to_string(field_number_) + ": 1\r\nContent-Length: " + std::to_string(body.size()) +
         "\r\n\r\n" + body;
     for (size_t i = 0; i < connections; ++i) {
       streams_[i] << method << " /api/v1/kv/key" << i << rest;
@@ -134,7 +134,7 @@ class Clients {
 
  private:
   std::deque<Poco::Net::SocketStream> streams_;
-  size_t field_value_ = 0;
+  size_t field_number_ = 0;
 };
 
 std::string allocations_file(const Node& node) {

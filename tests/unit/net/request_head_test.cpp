@@ -169,6 +169,34 @@ TEST_CASE("repeated fields are judged by the new request line") {
   CHECK_THROWS_AS(head.parse("PUT /a HTTP/1.0\r\n" + chunked), HttpError);
 }
 
+TEST_CASE("changed fields mean the same as on a new connection") {
+  const auto outcome = [](RequestHead* head, const std::string& fields) {
+    try {
+      head->parse("PUT / HTTP/1.1\r\n" + fields + "\r\n\r\n");
+    } catch (const HttpError& e) {
+      return std::string(e.what());
+    }
+    std::string text = std::to_string(head->content_length().value_or(0));
+    for (const auto& [name, value] : *head) text += "|" + name + "=" + value;
+    return text;
+  };
+  std::vector<std::string> all{"Host: h", "Host: other", "Host: a b"};
+  for (const char* rest :
+       {"Content-Length: 1", "Content-Length:  22 ", "Content-Length: x", "Content-Length : 1",
+        "Content-Length: 1\r\nContent-Length: 2", "X: 1", "X:", "X", "XY: 1", "x: 1", "X: a\rb",
+        "X: =?utf-8?Q?a?=", "X: \va\f", "X: 2\r\n folded", "X: 1\r\nx: 2", "X: 1\r\nx: 3",
+        "A-Name-That-Has-More-Than-32-Bytes: 1", "A-Name-That-Has-More-Than-32-Bytes: 2"})
+    all.push_back(std::string("Host: h\r\n") + rest);
+  for (const std::string& first : all) {
+    for (const std::string& second : all) {
+      RequestHead reused, fresh;
+      const std::string expected = outcome(&reused, first);
+      CHECK(outcome(&reused, second) == outcome(&fresh, second));
+      CHECK(outcome(&reused, first) == expected);
+    }
+  }
+}
+
 TEST_CASE("a request has no field of an earlier one") {
   RequestHead head;
   const std::string start = "GET / HTTP/1.1\r\nHost: h\r\nAuthorization: ";
