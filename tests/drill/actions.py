@@ -1,0 +1,117 @@
+"""The operator's steps.  The cluster may refuse each of them.
+
+A step returns False if it was refused or skipped.
+"""
+import json
+import random
+import time
+
+from promises import check_restore, claims
+from recovery import BULK_PREFIX, repair, restore_keyspace
+from routes.api import encode
+from workload import adopt
+
+DRAIN_SECONDS = 5  # usually enough; otherwise the removal is refused
+LOADS = {"many": (12_000, 100), "large": (128, 128 << 10)}  # keys, and bytes of each value
+
+
+def create(cluster, name, replicas):
+    return (name not in cluster.ledgers
+            and cluster.attempt("keyspace", "create", name, "--replicas", replicas)
+            and adopt(cluster, name))
+
+
+def delete(cluster, name):
+    cluster.ledgers.pop(name, None)
+    return cluster.attempt("keyspace", "delete", name, "--force")
+
+
+def recreate(cluster, name, replicas):
+    return delete(cluster, name) and create(cluster, name, replicas)
+
+
+def _start_moves(cluster, *command):
+    return cluster.attempt(*command, *(["--wait"] if cluster.features.waits else []))
+
+
+def move(cluster, name, target):
+    """Moves the first replica to `target`, or builds the replica there again."""
+    done = cluster.command("keyspace", "get", name, "--format=json")
+    if done.returncode != 0:
+        return False
+    hosts = [replica["node_id"] for replica in json.loads(done.stdout)["replicas"]]
+    source = target.name if target.name in hosts else hosts[0]
+    return _start_moves(cluster, "keyspace", "move", name, source, target.name)
+
+
+def resize(cluster, name, replicas):
+    return _start_moves(cluster, "keyspace", "update", name, "--replicas", replicas)
+
+
+def rebalance(cluster):
+    return _start_moves(cluster, "keyspace", "rebalance")
+
+
+def drain(cluster, node):
+    return _start_moves(cluster, "member", "drain", node.name)
+
+
+def replace(cluster, old, new):
+    return _start_moves(cluster, "member", "replace", old.name, new.name)
+
+
+def add(cluster, role):
+    node = next((node for node in cluster.nodes if node not in cluster.roles), None)
+    if not node:
+        return False
+    cluster.roles[node] = role
+    cluster.start(node)
+    return cluster.admit(node)
+
+
+def remove(cluster, node):
+    if drain(cluster, node):
+        time.sleep(DRAIN_SECONDS)
+    cluster.leaving.add(node)
+    if not cluster.attempt("member", "remove", node.name):
+        return False
+    cluster.retire(node)
+    return True
+
+
+def load(cluster, name, kind, part=0):
+    if not (ledger := cluster.ledgers.get(name)):
+        return False
+    count, size = LOADS[kind]
+    ledger.bulk_bytes += count * size
+    entries = ({"key": f"{BULK_PREFIX}{kind}/{part}/{number}", "value": encode(random.randbytes(size))}
+               for number in range(count))
+    return cluster.attempt("--keyspace", name, "import", "-", input="\n".join(map(json.dumps, entries)))
+
+
+def unload(cluster, name):
+    return cluster.attempt("--keyspace", name, "delete", "--prefix", BULK_PREFIX)
+
+
+def snapshot(cluster, name):
+    """Saves a snapshot, and restores it as a separate cluster."""
+    claimed, flags = claims(cluster, name), [] if name == "default" else ["--keyspace", name]
+    with cluster.scratch() as folder:
+        done = cluster.command(*flags, "snapshot", "save", folder / "file")
+        if done.returncode == 0:
+            check_restore(cluster, name, claimed, done.stdout, "snapshot", "restore", folder / "file")
+    return done.returncode == 0
+
+
+def copy(cluster, source, target, node):
+    """Replaces the keyspace `target` with a snapshot of `source`."""
+    repair(cluster)
+    if not (ledger := cluster.ledgers.get(source)) or node not in cluster.roles:
+        return False
+    count = ledger.count
+    with cluster.scratch() as folder:
+        cluster.insist("--keyspace", source, "snapshot", "save", folder / "file")
+        if target in cluster.ledgers and not delete(cluster, target):
+            return False
+        restore_keyspace(cluster, folder / "file", target, node, ledger, count)
+    return True

@@ -1,0 +1,168 @@
+"""The cluster under test: its processes and disks, its operator's commands, and the findings."""
+import contextlib
+import json
+import shutil
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+
+from backup.agent import CLIENT, new_key
+from harness import TIMEOUT, Cluster, Node, wait_for
+from harness.pki import Pki
+
+NODES_MAX = 6
+SMALL_DISK_MIB = 700  # the default reserve and its ballast take 384
+COMMAND_SECONDS = 2 * TIMEOUT
+RECOVERY_SECONDS = 4 * TIMEOUT
+ROLES = {"voter": [], "learner": ["--learner"], "host": ["--host-only"]}
+ENGINES = {"default": {}, "leveldb": {"storage.plugin": "storage-leveldb"},
+           "sqlite": {"storage.plugin": "storage-sqlite"}}
+
+
+class Stuck(Exception):
+    """The run cannot continue.  The broken promise has been reported."""
+
+
+class Deployment(Cluster):
+    """NODES_MAX machines.  `with` prepares their disks, and ends all processes and mounts.
+
+    Other threads may only read attributes and call report().
+    """
+
+    def __init__(self, features):
+        pki = Pki() if features.security != "none" else None
+        super().__init__(features.voters, settings={"checked": False}, pki=pki,
+                         tls=pki and pki.user("root"))
+        self.features = features
+        self.roles = dict.fromkeys(self.nodes, "voter")  # the members that the operator wants
+        self.leaving = set()  # members whose removal may or may not take effect
+        self.wiped = set()  # members that must be rebuilt
+        self.starting = None  # the node that does not listen yet
+        self.ledgers = {}  # by name, for the keyspaces that certainly exist
+        self.broken = {}  # the first evidence against each promise, by its number
+        while len(self.nodes) < NODES_MAX:
+            self.make_node()
+        engines = features.engines.split(",")
+        for number, node in enumerate(self.nodes):
+            node.disk, node.data_dir = node.data_dir, node.data_dir / "data"
+            node.settings |= ENGINES[engines[number % len(engines)]]
+            if features.encryption:
+                node.settings["encryption.key"] = f"file:{new_key(self.dir / f'{node.name}.key')}"
+
+    def _run(self):
+        with contextlib.ExitStack() as cleanup:
+            for node in self.nodes:
+                node.disk.mkdir()
+                cleanup.callback(shutil.rmtree, node.disk)
+                if self.features.small_disks:
+                    subprocess.check_call(
+                        ["mount", "-t", "tmpfs", f"-osize={SMALL_DISK_MIB}m", "drill", node.disk])
+                    cleanup.callback(subprocess.check_call, ["umount", "--lazy", node.disk])
+                cleanup.callback(self.kill, node)
+            yield self
+
+    def note(self, text):
+        with open(self.dir / "drill.log", "a") as log:
+            print(time.strftime("%T", time.gmtime()), text.rstrip(), file=log)
+
+    def report(self, promise, evidence):
+        self.note(f"BROKEN {promise}: {evidence}")
+        self.broken.setdefault(promise, evidence.rstrip())
+
+    def expect(self, promise, what, condition):
+        """Returns the first true result of `condition`, or ends the run."""
+        try:
+            return wait_for(what, condition, RECOVERY_SECONDS)
+        except AssertionError as error:
+            self.report(promise, f"{error}\n{self.command('keyspace', 'list').stdout}")
+            raise Stuck from error
+
+    def node(self, name):
+        return next(node for node in self.nodes if node.name == name)
+
+    def start(self, node, may_fail=False):
+        self.starting = node
+        try:
+            node.start()
+        except AssertionError as error:
+            if not may_fail:
+                self.report(5, f"{error}\n{node.log()[-600:]}")
+                raise Stuck from error
+        finally:
+            self.starting = None
+
+    def kill(self, node):
+        """Accepts a node in any state."""
+        if node.process:
+            node.process.kill()
+            node.wait_exit()
+        node.paused = False
+
+    def erase(self, node):
+        self.kill(node)
+        shutil.rmtree(node.data_dir, ignore_errors=True)
+
+    def retire(self, node):
+        """Makes a removed member a spare machine."""
+        self.erase(node)
+        del self.roles[node]
+        self.leaving.discard(node)
+        self.wiped.discard(node)
+
+    @contextlib.contextmanager
+    def scratch(self):
+        with tempfile.TemporaryDirectory(dir=self.dir) as folder:
+            yield Path(folder)
+
+    @contextlib.contextmanager
+    def twin(self, node, *flags):
+        """Yields a stopped server outside the cluster, with the name and the settings of `node`."""
+        with self.scratch() as folder:
+            twin = Node(node.name, folder, flags, node.settings, None)
+            twin.tls, twin.log_file = self.tls, self.dir / "twins.log"
+            try:
+                yield twin
+            finally:
+                self.kill(twin)
+
+    def command(self, *arguments, nodes=None, input=""):
+        """Runs kvstore-client.  `stdout` of the result includes standard error."""
+        words, nodes = list(map(str, arguments)), nodes or self.running() or self.roles
+        flags = ["--server", ",".join(f"127.0.0.1:{node.http_port}" for node in nodes),
+                 *(["--tls", self.tls] if self.tls else [])]
+        try:
+            done = subprocess.run([CLIENT, *flags, *words], input=input, stdout=subprocess.PIPE,
+                                  stderr=subprocess.STDOUT, text=True, timeout=COMMAND_SECONDS)
+        except subprocess.TimeoutExpired as error:
+            done = subprocess.CompletedProcess(words, -1, (error.stdout or b"").decode())
+        if done.returncode < 0:
+            self.report(5, f"'{' '.join(words)}' hangs or crashes after printing:\n{done.stdout}")
+        self.note(f"$ {' '.join(words)}: exit code {done.returncode}\n{done.stdout[:2000]}")
+        return done
+
+    def attempt(self, *arguments, **named):
+        return self.command(*arguments, **named).returncode == 0
+
+    def insist(self, *arguments, promise=5, codes=(0,), **named):
+        """Repeats a command until it exits with one of `codes`.  Returns its output."""
+        def run():
+            done = self.command(*arguments, **named)
+            return done.returncode in codes and done
+        return self.expect(promise, f"'{' '.join(map(str, arguments))}' to succeed", run).stdout
+
+    def admit(self, node):
+        return self.attempt("member", "add", node.name, node.raft_address, *ROLES[self.roles[node]])
+
+    def members(self):
+        listed = json.loads(self.insist("member", "list", "--format=json"))["members"]
+        return {self.node(member["node_id"]): member for member in listed}
+
+    def keyspaces(self):
+        listed = json.loads(self.insist("keyspace", "list", "--format=json"))["keyspaces"]
+        return {keyspace["name"]: keyspace for keyspace in listed}
+
+    def placement(self):
+        """Returns the nodes of each keyspace."""
+        return {name: [self.node(replica["node_id"]) for replica in keyspace["replicas"]]
+                for name, keyspace in self.keyspaces().items()}

@@ -1,0 +1,127 @@
+"""The steps that harm the cluster.  A step returns False if it was refused or skipped.
+
+Those that destroy data first repair the cluster.  The drill then knows which copies remain.
+"""
+import os
+import random
+import shutil
+import time
+
+from actions import load
+from harness import MIB
+from promises import check_history, check_reads
+from recovery import FILLER, await_writes, free_disks, repair
+from workload import fetch
+
+FULL_DISK_FREE_BYTES = 64 * MIB  # a quarter of the default reserve
+DAMAGED_SECONDS = 3
+
+
+def kill(cluster, node):
+    was_running = bool(node.process)
+    cluster.kill(node)
+    return was_running
+
+
+def restart(cluster, node):
+    cluster.kill(node)
+    cluster.start(node)
+    return True
+
+
+def freeze(cluster, node):
+    if node not in cluster.running():
+        return False
+    node.pause()
+    return True
+
+
+def _record_loss(ledger, nodes, victims):
+    """Call it before the replicas on `victims` are destroyed.  `nodes` have all replicas."""
+    survivors = [node for node in nodes if node not in victims]
+    if 2 * len(survivors) <= len(nodes):
+        ledger.survivors = survivors
+        ledger.surviving_count = max((len(ledger.own(fetch(node, ledger.name, consistency="stale")[1]))
+                                      for node in survivors), default=0)
+
+
+def _prepare_disk_loss(cluster, node):
+    """Kills the node.  Returns false instead if `default` cannot do without it."""
+    repair(cluster)
+    role = cluster.roles.get(node)
+    if not role or (role == "voter" and list(cluster.roles.values()).count("voter") < 3):
+        return False
+    for name, nodes in cluster.placement().items():
+        if name != "default":
+            _record_loss(cluster.ledgers[name], nodes, [node])
+    cluster.wiped.add(node)
+    return kill(cluster, node)
+
+
+def wipe(cluster, node):
+    """The node returns with an empty disk."""
+    if not _prepare_disk_loss(cluster, node):
+        return False
+    cluster.erase(node)
+    return restart(cluster, node)
+
+
+def damage(cluster, node, seed):
+    """The node starts with a damaged file if it can.  Soon afterwards, its disk fails for good."""
+    if not _prepare_disk_loss(cluster, node):
+        return False
+    choices = random.Random(seed)
+    file = choices.choice([file for file in sorted(node.data_dir.rglob("*"))
+                           if file.is_file() and file.stat().st_size and file.name != "ballast"])
+    content = bytearray(file.read_bytes())
+    offset = choices.randrange(len(content.rstrip(b"\0")) or 1)  # logs are preallocated
+    content[offset] ^= 0xFF
+    file.write_bytes(content)
+    cluster.note(f"damaged byte {offset} of {file}")
+    cluster.start(node, may_fail=True)
+    time.sleep(DAMAGED_SECONDS)
+    cluster.erase(node)
+    return True
+
+
+def lose_majority(cluster, name):
+    """A majority of the keyspace's nodes restarts without the folder of its replica."""
+    repair(cluster)
+    if not (nodes := cluster.placement().get(name)):
+        return False
+    victims = nodes[:len(nodes) // 2 + 1]
+    _record_loss(cluster.ledgers[name], nodes, victims)
+    for node in victims:
+        cluster.kill(node)
+        for folder in node.data_dir.glob(f"replicas/{name}.*"):
+            shutil.rmtree(folder)
+        cluster.start(node)
+    return True
+
+
+def fill(cluster, node):
+    """Another program fills the disk until the next repair."""
+    size = shutil.disk_usage(node.disk).free - FULL_DISK_FREE_BYTES
+    if not cluster.features.small_disks or size <= 0:
+        return False
+    with open(node.disk / FILLER, "ab") as file:
+        os.posix_fallocate(file.fileno(), file.tell(), size)
+    return True
+
+
+def flood(cluster, name):
+    """One keyspace fills its disks with keys, and then deletes them."""
+    repair(cluster)
+    if not cluster.features.small_disks or name not in cluster.ledgers:
+        return False
+    placement, part = cluster.placement(), 0
+    while load(cluster, name, "large", part):
+        part += 1
+    cluster.ledgers[name].kept_revision = None
+    check_reads(cluster, promise=9)
+    await_writes(cluster, 9, [cluster.ledgers[other] for other, nodes in placement.items()
+                              if set(nodes).isdisjoint(placement[name])])
+    free_disks(cluster)
+    await_writes(cluster, 9, cluster.ledgers.values())
+    check_history(cluster)
+    return True

@@ -1,0 +1,120 @@
+"""Ends all faults, and follows docs/keyspaces.md and docs/disaster-recovery.md back to health."""
+import json
+import shutil
+
+from promises import AFTER_EACH_REPAIR, restored_items
+from workload import adopt, is_writable
+
+BULK_PREFIX = "bulk/"
+FILLER = "filler"  # the file of another program on a node's disk
+DONE_OR_ABSENT = (0, 1)  # exit codes
+
+
+def revive(cluster):
+    for node in cluster.roles:
+        if node.paused:
+            node.resume()
+        elif not node.process:
+            cluster.start(node)
+
+
+def free_disks(cluster):
+    for node in cluster.nodes:
+        if (node.disk / FILLER).exists():
+            (node.disk / FILLER).unlink()
+            for ledger in cluster.ledgers.values():
+                ledger.kept_revision = None  # a full disk costs history, and no keyspace caused it
+    for name, ledger in cluster.ledgers.items():
+        if cluster.features.small_disks and ledger.bulk_bytes and ledger.survivors is None:
+            cluster.insist("--keyspace", name, "delete", "--prefix", BULK_PREFIX, promise=9,
+                           codes=DONE_OR_ABSENT)
+
+
+def salvage(cluster, ledger, folder):
+    """Returns the newest snapshot of the surviving replicas."""
+    revisions = {}
+    for node in ledger.survivors:
+        file = folder / f"{ledger.name}.{node.name}"
+        with cluster.twin(node) as twin:
+            cluster.kill(node)
+            shutil.copytree(node.data_dir, twin.data_dir, ignore=shutil.ignore_patterns("ballast"))
+            cluster.start(node)
+            (twin.data_dir / "SALVAGE").touch()
+            cluster.start(twin)
+            saved = cluster.insist("--keyspace", ledger.name, "snapshot", "save", file,
+                                   "--consistency=stale", "--format=json", nodes=[twin])
+        revisions[file] = json.loads(saved)["revision"]
+    return max(revisions, key=revisions.get)
+
+
+def restore_keyspace(cluster, file, name, node, ledger, count):
+    """Creates `name` from a snapshot with `count` keys of `ledger`.  Needs a healthy cluster."""
+    cluster.insist("snapshot", "restore", file, "--data-dir", node.data_dir, "--as-keyspace", name)
+    cluster.expect(6, f"{name} to be restored", lambda: cluster.attempt(
+        "keyspace", "create", name, "--restore-on", node.name) or name in cluster.keyspaces())
+    cluster.expect(6, f"the restored {name} to accept a write", lambda: adopt(cluster, name))
+    if problem := ledger.loss(restored_items(cluster, cluster.running(), name) or {}, count):
+        cluster.report(6, f"{name}, restored from {ledger.name}, {problem}")
+
+
+def settle_members(cluster):
+    """Completes the changes of members.  Returns true if all are healthy and have their roles."""
+    members = cluster.members()
+    for node in cluster.leaving - members.keys():
+        cluster.retire(node)
+    absent = [node for node, role in cluster.roles.items()
+              if node not in members or members[node]["role"] != role]
+    for node in absent:
+        cluster.admit(node)
+    return not absent and all(member.get("healthy") for member in members.values())
+
+
+def rebuild_members(cluster):
+    for node in cluster.wiped:
+        cluster.insist("member", "remove", node.name, "--force", codes=DONE_OR_ABSENT)
+        cluster.leaving.discard(node)
+        cluster.erase(node)
+        cluster.start(node)
+    cluster.expect(5, "all members to be healthy", lambda: settle_members(cluster))
+    cluster.leaving.clear()
+    for name in json.loads(cluster.insist("keyspace", "list", "--format=json"))["drained"]:
+        cluster.insist("member", "drain", name, "--undo", codes=DONE_OR_ABSENT)
+    for node in cluster.wiped:
+        cluster.insist("member", "replace", node.name, node.name)
+    cluster.wiped.clear()
+
+
+def settle_keyspaces(cluster):
+    """Deletes the keyspaces without a ledger.  Returns true if all others are ok."""
+    keyspaces = cluster.keyspaces()
+    for name in keyspaces.keys() - cluster.ledgers.keys():
+        cluster.attempt("keyspace", "delete", name, "--force")
+    return keyspaces.keys() == cluster.ledgers.keys() and all(
+        keyspace["status"] == "ok" for keyspace in keyspaces.values())
+
+
+def await_writes(cluster, promise, ledgers):
+    for ledger in ledgers:
+        cluster.expect(promise, f"{ledger.name} to accept a write",
+                       lambda ledger=ledger: is_writable(cluster, ledger))
+
+
+def repair(cluster):
+    """Afterwards, all members run, no replica moves, and each keyspace has a ledger."""
+    revive(cluster)
+    free_disks(cluster)
+    lost = [ledger for ledger in cluster.ledgers.values() if ledger.survivors is not None]
+    with cluster.scratch() as folder:
+        files = {ledger: salvage(cluster, ledger, folder) for ledger in lost if ledger.survivors}
+        for ledger in lost:
+            del cluster.ledgers[ledger.name]
+        for name in cluster.keyspaces().keys() - cluster.ledgers.keys():
+            cluster.insist("keyspace", "delete", name, "--force", codes=DONE_OR_ABSENT)
+        rebuild_members(cluster)
+        for ledger, file in files.items():
+            restore_keyspace(cluster, file, ledger.name, cluster.running()[0], ledger,
+                             ledger.surviving_count)
+    cluster.expect(5, "all keyspaces to be ok", lambda: settle_keyspaces(cluster))
+    await_writes(cluster, 5, cluster.ledgers.values())
+    for check in AFTER_EACH_REPAIR:
+        check(cluster)
