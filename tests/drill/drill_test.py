@@ -1,0 +1,97 @@
+"""Goal: a few short drills keep all promises, and the check of each promise can fail.
+
+Method: fixed seeds.  Each negative control breaks a promise on one node, without telling the drill.
+"""
+import contextlib
+import shutil
+from unittest import mock
+
+import promises
+from deployment import Deployment, Stuck
+from execution import execute, set_up
+from harness import equal
+from ledger import Ledger
+from plans import draw, parse, shrink
+from recovery import repair
+from workload import read
+
+
+def check_seed(seed):
+    plan = draw(seed, 6)
+    print(plan)
+    equal(execute(plan), {})
+
+
+def test_seed_with_moves():
+    check_seed(5433)
+
+
+def test_seed_with_a_restore_and_a_wiped_disk():
+    check_seed(144)
+
+
+def test_seed_with_a_backup_and_a_damaged_file():
+    check_seed(4471)
+
+
+def test_plans_replay_and_shrink():
+    for seed in range(100):
+        equal(parse(str(draw(seed, 12))), draw(seed, 12))
+    plan = parse("voters=3; repair; kill node1; rebalance; revive; drain node2; repair")
+    shortest = shrink(plan, lambda shorter: "kill" in str(shorter) and "drain" in str(shorter))
+    equal(str(shortest), "voters=3; kill node1; drain node2")
+
+
+@contextlib.contextmanager
+def breaking(promise):
+    """Yields a cluster and the ledger of `default`.  The body must break exactly this promise."""
+    with Deployment(parse("voters=1 keyspaces=0").features) as cluster:
+        set_up(cluster)
+        equal(cluster.broken, {})
+        with contextlib.suppress(Stuck):
+            yield cluster, cluster.ledgers["default"]
+    equal(list(cluster.broken), [promise])
+    shutil.rmtree(cluster.dir)
+
+
+def test_finds_a_lost_write():
+    with breaking(1) as (cluster, ledger):
+        cluster.insist("delete", ledger.key(ledger.count - 1))
+        promises.check_reads(cluster)
+
+
+def test_finds_an_empty_state():
+    with breaking(2) as (cluster, ledger):
+        cluster.insist("delete", "--all")
+        read(cluster, cluster[0], ledger, "stale")
+
+
+def test_finds_a_silent_status():
+    with breaking(4) as (cluster, _), mock.patch("workload.NEWS_SECONDS", float("inf")):
+        cluster.ledgers["absent"] = Ledger("absent")
+        promises.check_status(cluster, seconds=0)
+
+
+def test_finds_a_hanging_command():
+    with breaking(5) as (cluster, _), mock.patch("deployment.COMMAND_SECONDS", 1):
+        cluster.command("watch", "key")
+
+
+def test_finds_a_failed_repair():
+    with breaking(5) as (cluster, _), mock.patch("deployment.RECOVERY_SECONDS", 1):
+        cluster.ledgers["absent"] = Ledger("absent")
+        repair(cluster)
+
+
+def test_finds_an_incomplete_snapshot():
+    with breaking(6) as (cluster, ledger):
+        file, claimed = cluster.dir / "snapshot", {ledger: ledger.count + 2}
+        output = cluster.insist("snapshot", "save", file)
+        promises.check_restore(cluster, "default", claimed, output, "snapshot", "restore", file)
+
+
+def test_finds_lost_history():
+    with breaking(9) as (cluster, _):
+        cluster.insist("put", "key", "value")
+        cluster.insist("compact")
+        promises.check_history(cluster)
