@@ -32,7 +32,7 @@ def free_disks(cluster):
 
 def salvage(cluster, ledger, folder):
     """Returns the newest snapshot of the surviving replicas."""
-    revisions = {}
+    positions = {}
     for node in ledger.survivors:
         file = folder / f"{ledger.name}.{node.name}"
         with cluster.twin(node) as twin:
@@ -43,8 +43,8 @@ def salvage(cluster, ledger, folder):
             cluster.start(twin)
             saved = cluster.insist("--keyspace", ledger.name, "snapshot", "save", file,
                                    "--consistency=stale", "--format=json", nodes=[twin])
-        revisions[file] = json.loads(saved)["revision"]
-    return max(revisions, key=revisions.get)
+        positions[file] = [json.loads(saved)[field] for field in ("term", "index")]
+    return max(positions, key=positions.get)
 
 
 def restore_keyspace(cluster, file, name, node, ledger, count):
