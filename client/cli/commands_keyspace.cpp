@@ -1,5 +1,6 @@
 // keyspace create, update, get, list, delete, move, rebalance; member drain, replace.
 #include <algorithm>
+#include <map>
 #include <thread>
 
 #include <fmt/format.h>
@@ -17,6 +18,7 @@ namespace {
 using client::Keyspace;
 
 constexpr std::chrono::milliseconds kKeyspacePoll = 250ms;
+constexpr std::chrono::seconds kBlockedQuietly{3};  // long enough for an election
 
 bool has_replica(const Keyspace& keyspace, const char* state) {
   return std::ranges::count(keyspace.replicas, state, &Keyspace::Replica::state) != 0;
@@ -74,18 +76,20 @@ void print_keyspaces(const std::vector<Keyspace>& keyspaces, Io& io) {
 
 // Polls the keyspaces for as long as one of them is busy, and shows that one.
 client::Result<client::KeyspaceList> await_keyspaces(
-    const Options& options, client::Client& client, Io& io,
+    client::Client& client, Progress& progress,
     const std::function<bool(const Keyspace&)>& is_busy) {
-  Progress progress(io, options.command);
   for (uint64_t total = 0;; std::this_thread::sleep_for(kKeyspacePoll)) {
     auto list = client.list_keyspaces();
     if (!list) return list;
-    const auto busy = static_cast<uint64_t>(std::ranges::count_if(list->keyspaces, is_busy));
-    if (busy == 0) return list;
-    total = std::max(total, busy);
-    const Keyspace& shown = *std::ranges::find_if(list->keyspaces, is_busy);
+    std::vector<Keyspace> busy;
+    std::ranges::copy_if(list->keyspaces, std::back_inserter(busy), is_busy);
+    if (busy.empty()) {
+      progress.finish();
+      return list;
+    }
+    total = std::max<uint64_t>(total, busy.size());
     progress.set_total(total, "keyspaces");
-    progress.update(total - busy, escape(shown.name) + ": " + replicas_text(shown));
+    progress.update(total - busy.size(), escape(busy[0].name) + ": " + replicas_text(busy[0]));
   }
 }
 
@@ -119,14 +123,36 @@ std::optional<client::Error> await_moves(const Options& options, client::Client&
   const std::string& name = options.keyspaces.keyspace.name;
   const auto is_moving = [&](const Keyspace& one) {
     return one.name != "default" && (name.empty() || one.name == name) &&
-           (has_replica(one, "leaving") || has_replica(one, "joining"));
+           (has_replica(one, "leaving") || has_replica(one, "joining") || is_move_blocked(one));
   };
-  const auto done = await_keyspaces(options, client, io, [&](const Keyspace& one) {
-    return is_moving(one) && !has_lost_quorum(one);
+  struct Block {
+    std::chrono::steady_clock::time_point since = std::chrono::steady_clock::now();
+    std::string shown;
+  };
+  std::map<std::string, Block> blocks;
+  Progress progress(io, options.command);
+  const auto done = await_keyspaces(client, progress, [&](const Keyspace& one) {
+    if (!is_moving(one) || has_lost_quorum(one)) return false;
+    if (!is_move_blocked(one) && !one.leader.empty()) {
+      blocks.erase(one.name);
+      return true;
+    }
+    Block& block = blocks[one.name];
+    const auto time = std::chrono::steady_clock::now() - block.since;
+    if (const auto limit = options.keyspaces.give_up_after; limit && time >= *limit) return false;
+    const std::string problem = problem_of(one);
+    if (time >= kBlockedQuietly && options.format == Format::kTable &&
+        std::exchange(block.shown, problem) != problem) {
+      progress.finish();
+      io.err << "waiting: " << escape(problem) << std::endl;
+    }
+    return true;
   });
   if (!done) return done.error();
   const auto stuck = std::ranges::find_if(done->keyspaces, is_moving);
   if (stuck == done->keyspaces.end()) return std::nullopt;
+  if (!has_lost_quorum(*stuck))
+    return client::Error{client::ErrorKind::kRefused, "move_blocked", problem_of(*stuck)};
   return lost_quorum_error("a move cannot end, because " + problem_of(*stuck));
 }
 
@@ -157,7 +183,8 @@ int run_keyspace_create(const Options& options, client::Client& client, Io& io) 
   const client::NewKeyspace& wanted = options.keyspaces.keyspace;
   auto created = client.create_keyspace(wanted);
   if (created && !wanted.restore_on.empty()) {
-    const auto done = await_keyspaces(options, client, io, [&](const Keyspace& one) {
+    Progress progress(io, options.command);
+    const auto done = await_keyspaces(client, progress, [&](const Keyspace& one) {
       return one.name == wanted.name && one.leader.empty() && !has_replica(one, "lost") &&
              !has_replica(one, "unreachable");
     });
@@ -291,8 +318,11 @@ void add_keyspace_commands(CLI::App& app, Options& options) {
         ->type_name("");
   };
   const auto with_wait = [&](CLI::App& command) -> CLI::App& {
-    command.add_flag("--wait", given.waits,
-                     "Wait until the moves are done, and show their progress");
+    CLI::Option* wait = command.add_flag("--wait", given.waits,
+                                         "Wait until the moves are done, and show their progress");
+    add_duration(command, "--give-up-after", given.give_up_after, 0ms, kTtlMax,
+                 "Stop waiting for a move that is blocked for this long; it stays pending")
+        ->needs(wait);
     return command;
   };
 

@@ -85,6 +85,7 @@ struct KeyspaceOptions {
   client::NewKeyspace keyspace;
   std::string from, to;  // nodes
   bool waits = false, undoes = false;
+  std::optional<std::chrono::milliseconds> give_up_after;
 };
 
 // One cluster of a mirror.  Whatever is empty comes from the global options.

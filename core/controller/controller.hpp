@@ -92,7 +92,7 @@ class Controller final : public Supervisor {
   AppliedCatalog catalog_{ctx_};
   CatalogCheck catalog_check_{ctx_, group_.forwarder};
   TopologyPublisher topology_;
-  LocalReplicas replicas_{ctx_, catalog_};
+  LocalReplicas replicas_{ctx_, catalog_, group_.reserve};
   KeyspaceMonitor monitor_{ctx_, catalog_, replicas_, group_.forwarder};
   HostFeeder feeder_{ctx_, catalog_, group_.forwarder};
   KeyspaceVerbs keyspaces_{ctx_,

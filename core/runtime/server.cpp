@@ -349,7 +349,7 @@ void Server::Impl::on_disk_use(const DiskUse& use) {
   each_replica([&needed](const Replica& one) { needed += one.disk_bytes_needed(); });
   ballast.on_free_space(available_bytes(use.free_bytes, needed, reserve));
   each_replica([&needed](const Replica& one) { needed += one.disk_bytes_for_deletes(); });
-  hosted.set_needed_bytes(needed);
+  hosted.space().set_needed_bytes(needed);
   const bool is_low = available_bytes(use.free_bytes, needed, reserve) < reserve + reserve / 8;
   const std::vector<uint64_t>& used = use.used_bytes;  // the journal counts as log
   replica.on_disk_use({use.free_bytes, {used[0] + used[2], used[1]}}, needed, is_low);

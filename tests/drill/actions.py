@@ -31,7 +31,10 @@ def recreate(cluster, name, replicas):
 
 
 def _start_moves(cluster, *command):
-    return cluster.attempt(*command, *(["--wait"] if cluster.features.waits else []))
+    flags = ["--wait"] if cluster.features.waits else []
+    if flags and cluster.offers("--give-up-after", *command[:2]):
+        flags.append("--give-up-after=5s")  # the faults last until the command ends
+    return cluster.attempt(*command, *flags)
 
 
 def move(cluster, name, target):

@@ -141,6 +141,10 @@ class Deployment(Cluster):
         self.note(f"$ {' '.join(words)}: exit code {done.returncode}\n{done.stdout[:2000]}")
         return done
 
+    def offers(self, word, *command):
+        """Returns false if the programs are too old to have this option or subcommand."""
+        return word in self.command(*command, "--help").stdout.split()
+
     def attempt(self, *arguments, **named):
         return self.command(*arguments, **named).returncode == 0
 

@@ -4,10 +4,13 @@ Method: the commands of docs/keyspaces.md, against real servers.
 """
 import collections
 import json
+import os
 import shutil
+from pathlib import Path
 
-from harness import BUILD, Cluster, Program, equal, wait_for
-from spaces import add_host, await_agreement, client, create, folders, nodes_of, ok, refusal
+from backup.agent import with_small_disks
+from harness import BUILD, MIB, Cluster, Program, equal, wait_for
+from spaces import add_host, await_agreement, client, create, folders, nodes_of, ok, refusal, request
 
 NAMES = ["a", "b", "c", "d"]
 
@@ -142,3 +145,35 @@ def test_a_wait_ends_if_the_move_cannot():
         client(first, "keyspace", "move", "events", host.name)
         client(first, "member", "remove", host.name, "--force")
         assert "a move cannot end" in client(first, "keyspace", "rebalance", "--wait", code=5)
+
+
+def test_a_move_that_does_not_fit_harms_nothing():
+    with Cluster() as cluster:
+        first = cluster[0]
+        host = cluster.make_node("--peers", first.raft_address)
+        host.command = lambda usual=host.command: [*with_small_disks("1g,mode=700", host.data_dir), *usual()]
+        host.start()
+        client(first, "member", "add", host.name, host.raft_address, "--host-only")
+        create(first, "small", nodes=[host.name])
+        create(first, "large", nodes=[first.name])
+        for number in range(600):
+            ok(first, "PUT", f"/keyspaces/large/kv/{number}", os.urandom(MIB // 2))
+        filler = Path(f"/proc/{host.process.pid}/root{host.data_dir}/filler")
+        with open(filler, "w") as file:
+            os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(filler).free - 330 * MIB)
+        first.stop()
+        first.restart()  # it measures its files at once
+        wait_for("the size", lambda: request(first, "GET", "/keyspaces/large")[2].get("keys") == 600)
+        wait_for("the host", lambda: ok(first, "GET", "/keyspaces/small")["status"] == "ok")
+        assert "'node2' has only" in client(first, "keyspace", "move", "large", "node1", "node2", code=5)
+        assert "'node2' has only" in client(first, "member", "drain", "node1", code=5)
+
+        host.pause()  # hides its free space
+        client(first, "keyspace", "move", "large", "node1", "node2")
+        host.resume()
+        wait_for("the cause", lambda: "lacks the disk space" in client(first, "keyspace", "list"))
+        assert "its move waits" in client(first, "member", "drain", "node1", "--wait", "--give-up-after=1s", code=5)
+        ok(host, "PUT", "/keyspaces/small/kv/k", "v")
+        assert "low disk space" not in host.log()
+        filler.unlink()
+        wait_for("the move", lambda: nodes_of(first, "large") == ["node2"], 120)

@@ -48,6 +48,12 @@ std::string replacement_advice(const Keyspace& keyspace, const std::string& node
   return has_free_node ? fmt::format("run '{}'", move) : "add a node, and move it there";
 }
 
+// Says how to do without the new replica on this node.
+std::string withdrawal_advice(const Keyspace& keyspace, const std::string& node) {
+  return fmt::format("choose another node with 'kvstore-client keyspace move {} {}'", keyspace.name,
+                     node);
+}
+
 }  // namespace
 
 void Survey::add(raft::NodeId node, const std::string& response) {
@@ -55,6 +61,7 @@ void Survey::add(raft::NodeId node, const std::string& response) {
   if (!json.is_object() || !json["version"].is_number_unsigned() || !json["replicas"].is_object())
     return;
   versions_[node] = json["version"];
+  if (json["room_bytes"].is_number_unsigned()) room_bytes_[node] = json["room_bytes"];
   for (auto& [key, replica] : json["replicas"].items()) {
     if (!replica.is_object() || !replica["state"].is_string() || !replica["problem"].is_string() ||
         !replica["auth"].is_string())
@@ -64,12 +71,17 @@ void Survey::add(raft::NodeId node, const std::string& response) {
     };
     raft::NodeId id;
     std::from_chars(key.data(), key.data() + key.size(), id.value);
-    replicas_[id] = {replica["state"],
-                     number("term"),
-                     replica["leads"] == true,
-                     {number("keys"), number("bytes"), number("applied_index"),
-                      number("received_bytes"), replica["auth"], number("backup_time_ms")},
-                     replica["problem"]};
+    replicas_[id] = {
+        replica["state"],
+        number("term"),
+        replica["leads"] == true,
+        {number("keys"), number("bytes"), number("applied_index"), number("received_bytes"),
+         replica["auth"], number("backup_time_ms"), number("copy_bytes")},
+        replica["problem"],
+        replica["lacks_space"] == true};
+    for (const nlohmann::json& voter : replica["voters"]) {
+      if (voter.is_string()) replicas_[id].voters.insert(voter.get<std::string>());
+    }
   }
 }
 
@@ -138,6 +150,43 @@ bool Survey::is_restoring(const Keyspace& keyspace) const {
   return versions_.contains(keyspace.node_of(founder)) && !replicas_.contains(founder);
 }
 
+Placement::Findings Survey::findings(const Catalog& catalog, const Membership& members) const {
+  Placement::Findings found;
+  found.lost_replicas = lost();
+  found.room_bytes = room_bytes_;
+  for (const Keyspace& keyspace : catalog.keyspaces) {
+    if (has_lost_quorum(keyspace, members)) found.lost_quorums.insert(keyspace.group);
+    const ReplicaInfo* leader = leader_of(keyspace);
+    if (leader == nullptr) continue;
+    const uint64_t bytes = replicas_.at(leader->id).progress.copy_bytes;
+    found.copy_bytes[keyspace.group] = bytes;
+    for (const ReplicaInfo& replica : keyspace.replicas) {
+      const auto room = found.room_bytes.find(replica.node);
+      if (room != found.room_bytes.end() && !replica.leaving &&
+          state_of(replica, members) == "joining")
+        room->second -= std::min(room->second, bytes);
+    }
+  }
+  return found;
+}
+
+bool Survey::blocks_move(const Keyspace& keyspace, const ReplicaInfo& replica,
+                         const Membership& members) const {
+  const ReplicaInfo* leader = leader_of(keyspace);
+  if (leader == nullptr || replica.leaving) return false;
+  const std::set<std::string>& voters = replicas_.at(leader->id).voters;  // old versions send none
+  if (voters.empty() || voters.contains(replica.node_name)) return false;
+  const std::string state = state_of(replica, members);
+  if (state != "joining") return state != "voter";
+  return replicas_.contains(replica.id) && replicas_.at(replica.id).lacks_space;
+}
+
+bool Survey::is_move_blocked(const Keyspace& keyspace, const Membership& members) const {
+  return std::ranges::any_of(keyspace.replicas, [&](const ReplicaInfo& replica) {
+    return blocks_move(keyspace, replica, members);
+  });
+}
+
 std::string Survey::problem_of(const Keyspace& keyspace, const Membership& members) const {
   if (has_lost_quorum(keyspace, members)) return keyspace_lost_quorum(keyspace.name).message();
   if (is_restoring(keyspace)) return fmt::format("'{}' is being restored", keyspace.name);
@@ -146,7 +195,12 @@ std::string Survey::problem_of(const Keyspace& keyspace, const Membership& membe
   for (const ReplicaInfo& replica : keyspace.replicas) {
     const std::string state = state_of(replica, members);
     const std::string& node = replica.node_name;
-    if (state == "unreachable" && !(serves && replica.leaving)) {
+    if (state != "lost" && blocks_move(keyspace, replica, members)) {
+      causes.push_back(fmt::format(
+          "its move waits for {}, which {}, or {}", node,
+          state == "joining" ? "lacks the disk space: add some" : "does not respond: start it",
+          withdrawal_advice(keyspace, node)));
+    } else if (state == "unreachable" && !(serves && replica.leaving)) {
       causes.push_back(
           node + " does not respond: start it, or if its disk is lost, remove it with --force");
     } else if (state == "lost" && serves && !replica.leaving) {
@@ -156,8 +210,10 @@ std::string Survey::problem_of(const Keyspace& keyspace, const Membership& membe
   }
   if (serves && causes.empty()) return "";
   if (causes.empty()) causes.emplace_back("if this lasts, check the logs of its nodes");
-  return fmt::format("'{}' {}; {}", keyspace.name, serves ? "is degraded" : "has no leader",
-                     fmt::join(causes, "; "));
+  const char* verdict = !serves                              ? "has no leader"
+                        : is_move_blocked(keyspace, members) ? "still serves"
+                                                             : "is degraded";
+  return fmt::format("'{}' {}; {}", keyspace.name, verdict, fmt::join(causes, "; "));
 }
 
 ordered_json Survey::describe_replica(const ReplicaInfo& replica, const ReplicaInfo* leader,
@@ -196,6 +252,7 @@ ordered_json Survey::describe(const Keyspace& keyspace, const Membership& member
   if (const std::string problem = problem_of(keyspace, members); !problem.empty())
     out["problem"] = problem;
   if (has_lost_quorum(keyspace, members)) out["quorum_lost"] = true;
+  if (is_move_blocked(keyspace, members)) out["move_blocked"] = true;
   return out;
 }
 

@@ -11,6 +11,7 @@
 #include <nlohmann/json_fwd.hpp>
 
 #include "controller/keyspaces/local_replicas.hpp"
+#include "controller/keyspaces/placement.hpp"
 #include "node/context.hpp"
 #include "node/requests/forwarder.hpp"
 
@@ -34,6 +35,7 @@ class Survey {
   // Returns true if so many replicas are lost that the others cannot elect a leader.  During a move
   // the voters are unknown, so this is false until all remaining replicas have responded.
   bool has_lost_quorum(const Keyspace& keyspace, const Membership& members) const;
+  Placement::Findings findings(const Catalog& catalog, const Membership& members) const;
   // These return a keyspace, and the response of keyspace.list, as VERBS.md describes them.
   nlohmann::ordered_json describe(const Keyspace& keyspace, const Membership& members) const;
   nlohmann::ordered_json describe_default(const Context& ctx) const;
@@ -46,17 +48,24 @@ class Survey {
     bool leads = false;
     ReplicaProgress progress;
     std::string problem;
+    bool lacks_space = false;
+    std::set<std::string> voters = {};  // the names of their nodes
   };
 
   // Returns the state that the replica would have if it were not leaving.
   std::string state_of(const ReplicaInfo& replica, const Membership& members) const;
+  // Returns true if the keyspace has a leader, which waits for this new replica in vain.
+  bool blocks_move(const Keyspace& keyspace, const ReplicaInfo& replica,
+                   const Membership& members) const;
+  bool is_move_blocked(const Keyspace& keyspace, const Membership& members) const;
   // Returns the cause and the remedy, or "" if the keyspace needs no attention.
   std::string problem_of(const Keyspace& keyspace, const Membership& members) const;
   nlohmann::ordered_json describe_replica(const ReplicaInfo& replica, const ReplicaInfo* leader,
                                           const Membership& members) const;
   const ReplicaInfo* leader_of(const Keyspace& keyspace) const;
 
-  std::map<raft::NodeId, uint64_t> versions_;  // by node
+  std::map<raft::NodeId, uint64_t> versions_;    // by node
+  std::map<raft::NodeId, uint64_t> room_bytes_;  // by node
   std::map<raft::NodeId, Replica> replicas_;
 };
 

@@ -187,14 +187,11 @@ void KeyspaceVerbs::survey(ControlPtr control,
 void KeyspaceVerbs::plan_moves(ControlPtr control, const Status& arguments, const Edit& plan) {
   if (!arguments.ok()) return control->fail(arguments);
   survey(std::move(control), [this, plan](ControlPtr call, const Survey& found) {
-    Placement::Losses losses{found.lost(), {}};
-    for (const Keyspace& keyspace : catalog_->keyspaces) {
-      if (found.has_lost_quorum(keyspace, ctx_.membership())) losses.quorums.insert(keyspace.group);
-    }
-    const auto edit = [=](Placement* placement) {
-      placement->set_losses(losses);
-      return plan(placement);
-    };
+    const auto edit =
+        [plan, findings = found.findings(*catalog_, ctx_.membership())](Placement* placement) {
+          placement->set_findings(findings);
+          return plan(placement);
+        };
     change(std::move(call), edit, respond_with_moves);
   });
 }

@@ -58,23 +58,28 @@ std::vector<uint64_t> LocalReplicas::removed() const {
 void LocalReplicas::describe(ControlPtr control, uint64_t token) const {
   nlohmann::json replicas = nlohmann::json::object();
   for (const auto& [id, local] : replicas_) {
-    const auto& [view, progress, problem] = local;
+    const auto& [view, progress, problem, lacks_space] = local;
     const char* state = view && serves_requests(*view) ? "voter" : "joining";
-    replicas[std::to_string(id.value)] = {{"state", problem.empty() ? state : "lost"},
-                                          {"term", view ? view->term.value : 0},
-                                          {"leads", view && view->role == raft::Role::kLeader},
-                                          {"keys", progress.keys},
-                                          {"bytes", progress.bytes},
-                                          {"applied_index", progress.applied_index},
-                                          {"received_bytes", progress.received_bytes},
-                                          {"auth", progress.auth},
-                                          {"backup_time_ms", progress.backup_time_ms},
-                                          {"problem", problem}};
+    replicas[std::to_string(id.value)] = {
+        {"state", problem.empty() ? state : "lost"},
+        {"term", view ? view->term.value : 0},
+        {"leads", view && view->role == raft::Role::kLeader},
+        {"keys", progress.keys},
+        {"bytes", progress.bytes},
+        {"applied_index", progress.applied_index},
+        {"received_bytes", progress.received_bytes},
+        {"auth", progress.auth},
+        {"backup_time_ms", progress.backup_time_ms},
+        {"copy_bytes", progress.copy_bytes},
+        {"lacks_space", lacks_space},
+        {"voters", view ? view->voters : std::vector<std::string>()},
+        {"problem", problem}};
   }
   control->finish(Code::kOk, {},
                   text_of(nlohmann::json{{"version", catalog_->version},
                                          {"applied_index", ctx_.applied().index.value},
                                          {"token", token},
+                                         {"room_bytes", reserve_.room_bytes()},
                                          {"removed", removed()},
                                          {"replicas", replicas}}));
 }

@@ -10,6 +10,7 @@
 #include "base/function_ref.hpp"
 #include "controller/keyspaces/applied_catalog.hpp"
 #include "node/context.hpp"
+#include "node/requests/disk_reserve.hpp"
 
 namespace kvstore::node {
 
@@ -31,6 +32,7 @@ struct ReplicaProgress {
   uint64_t received_bytes = 0;  // of the latest snapshot
   std::string auth = "off";
   uint64_t backup_time_ms = 0;  // see Context
+  uint64_t copy_bytes = 0;      // a low estimate of the disk space that a copy needs
   bool operator==(const ReplicaProgress&) const = default;
 };
 
@@ -39,7 +41,8 @@ const char* auth_mode_of(const AppliedReport& applied);
 
 class LocalReplicas {
  public:
-  LocalReplicas(const Context& ctx, const AppliedCatalog& catalog) : ctx_(ctx), catalog_(catalog) {}
+  LocalReplicas(const Context& ctx, const AppliedCatalog& catalog, const DiskReserve& reserve)
+      : ctx_(ctx), catalog_(catalog), reserve_(reserve) {}
 
   void on_view(const NodeView& view) {
     replicas_[view.id].view = view;
@@ -52,6 +55,8 @@ class LocalReplicas {
   void on_lost(raft::NodeId replica, std::string problem) {
     replicas_[replica].problem = std::move(problem);
   }
+  // A joining replica has given up a snapshot that did not fit, or has more room now.
+  void on_lacks_space(raft::NodeId replica, bool lacks) { replicas_[replica].lacks_space = lacks; }
   // Passes kReplicaRemovedVerb to `submit` until the catalog has dropped the replica.  A host-only
   // node leaves that to the leader, who asks it.
   void tick(uint64_t now_ms, FunctionRef<void(ControlPtr)> submit);
@@ -65,12 +70,14 @@ class LocalReplicas {
     std::optional<NodeView> view;  // none until it accepts requests
     ReplicaProgress progress;
     std::string problem;  // set if it is lost
+    bool lacks_space = false;
   };
 
   std::vector<uint64_t> removed() const;
 
   const Context& ctx_;
   const AppliedCatalog& catalog_;
+  const DiskReserve& reserve_;
 
   std::map<raft::NodeId, Local> replicas_;
   uint64_t next_report_ms_ = 0;

@@ -47,14 +47,6 @@ Status check_count(uint64_t replicas) {
   return bad_request(fmt::format("a keyspace has 1 to {} replicas", Keyspace::kReplicasMax));
 }
 
-Status no_free_node(const Keyspace& keyspace) {
-  return {Code::kConflict,
-          fmt::format("no other node can take a replica of '{}': it must be connected, not be "
-                      "drained, have none of them yet, and host fewer than {} keyspaces; add or "
-                      "start a node",
-                      keyspace.name, Catalog::kNodeReplicasMax + 1)};
-}
-
 }  // namespace
 
 Status Placement::create(Keyspace keyspace, const wire::ClusterId& cluster, uint64_t replicas,
@@ -125,7 +117,7 @@ Status Placement::resize(const std::string& name, uint64_t replicas) {
   // Those that do not respond go first, and the preferred leader last.
   const auto rank = [&](const ReplicaInfo& r) {
     const auto host = std::ranges::find(hosts_, r.node, &Host::id);
-    return std::tuple(!r.leaving, losses_.replicas.contains(r.id),
+    return std::tuple(!r.leaving, found_.lost_replicas.contains(r.id),
                       host == hosts_.end() || !host->connected, &r != &keyspace.preferred_leader(),
                       load(r.node));
   };
@@ -175,8 +167,8 @@ Status Placement::move_all(const std::string& from, const std::string& to) {
     if (!quorum.ok()) problem_ += (problem_.empty() ? "" : "; ") + quorum.message();
     const ReplicaInfo* old = keyspace.staying_on(from);
     if (old == nullptr) continue;
-    const bool is_lost =
-        losses_.replicas.contains(old->id) || std::ranges::count(hosts_, old->node, &Host::id) == 0;
+    const bool is_lost = found_.lost_replicas.contains(old->id) ||
+                         std::ranges::count(hosts_, old->node, &Host::id) == 0;
     if (!quorum.ok() && is_lost) continue;
     if (const Status s = move_to(&keyspace, *old, to); !s.ok()) return quorum.ok() ? s : quorum;
   }
@@ -224,7 +216,39 @@ Result<const Host*> Placement::named_host(const std::string& name) const {
 }
 
 Status Placement::check_quorum(const Keyspace& keyspace) const {
-  return losses_.quorums.contains(keyspace.group) ? keyspace_lost_quorum(keyspace.name) : Status();
+  return found_.lost_quorums.contains(keyspace.group) ? keyspace_lost_quorum(keyspace.name)
+                                                      : Status();
+}
+
+// A replica that is built again on its node takes the space of the old one.
+uint64_t Placement::copy_bytes(const Keyspace& keyspace, const Host& to) const {
+  const bool has_files = std::ranges::any_of(keyspace.replicas, [&](const ReplicaInfo& r) {
+    return r.node == to.id && !found_.lost_replicas.contains(r.id);
+  });
+  const auto bytes = found_.copy_bytes.find(keyspace.group);
+  return has_files || bytes == found_.copy_bytes.end() ? 0 : bytes->second;
+}
+
+Status Placement::check_room(const Keyspace& keyspace, const Host& host) const {
+  const uint64_t bytes = copy_bytes(keyspace, host);
+  const auto room = found_.room_bytes.find(host.id);
+  if (room == found_.room_bytes.end() || bytes <= room->second) return Status();
+  return {Code::kConflict,
+          fmt::format("'{}' needs {} MiB, but '{}' has only {} MiB above its disk reserve, after "
+                      "other moves: add disk space, or choose another node",
+                      keyspace.name, (bytes >> 20) + 1, host.name, room->second >> 20)};
+}
+
+Status Placement::no_free_node(const Keyspace& keyspace) const {
+  for (const Host& host : hosts_) {
+    if (!is_usable(host) || has_replica_on(keyspace, host.name)) continue;
+    if (Status s = check_room(keyspace, host); !s.ok()) return s;
+  }
+  return {Code::kConflict,
+          fmt::format("no other node can take a replica of '{}': it must be connected, not be "
+                      "drained, have none of them yet, and host fewer than {} keyspaces; add or "
+                      "start a node",
+                      keyspace.name, Catalog::kNodeReplicasMax + 1)};
 }
 
 bool Placement::is_usable(const Host& host) const {
@@ -244,6 +268,7 @@ const Host* Placement::emptiest_host(const Keyspace& keyspace) const {
   for (const Host& host : hosts_) {
     if (!is_usable(host) || has_replica_on(keyspace, host.name)) continue;
     if (catalog_.replicas_on(host.id) >= Catalog::kNodeReplicasMax) continue;
+    if (!check_room(keyspace, host).ok()) continue;
     if (best == nullptr || rank(host) < rank(*best)) best = &host;
   }
   return best;
@@ -254,6 +279,9 @@ Status Placement::add_replica(Keyspace* keyspace, const Host& host, size_t posit
     return {Code::kConflict, fmt::format("'{}' already hosts the limit of {} keyspaces", host.name,
                                          Catalog::kNodeReplicasMax + 1)};
   }
+  if (Status s = check_room(*keyspace, host); !s.ok()) return s;
+  if (found_.room_bytes.contains(host.id))
+    found_.room_bytes[host.id] -= copy_bytes(*keyspace, host);
   keyspace->replicas.insert(keyspace->replicas.begin() + static_cast<ptrdiff_t>(position),
                             {{catalog_.next_replica++}, host.id, host.name});
   return Status();
@@ -307,7 +335,7 @@ bool Placement::even_out_replicas() {
       for (Keyspace& keyspace : catalog_.keyspaces) {
         const ReplicaInfo* old = keyspace.staying_on(from->name);
         if (old == nullptr || old->node != from->id || has_replica_on(keyspace, to->name)) continue;
-        if (losses_.quorums.contains(keyspace.group)) continue;
+        if (!check_quorum(keyspace).ok() || !check_room(keyspace, *to).ok()) continue;
         if (best == nullptr || rank(keyspace) < rank(*best)) best = &keyspace;
       }
       if (best != nullptr && move_replica(best, *best->staying_on(from->name), *to).ok())

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -30,11 +31,14 @@ class Placement {
   Placement(Catalog* catalog, std::vector<Host> hosts)
       : catalog_(*catalog), hosts_(std::move(hosts)) {}
 
-  struct Losses {
-    std::set<raft::NodeId> replicas;  // whose files are gone
-    std::set<uint64_t> quorums;       // groups that cannot carry out a move
+  // What the members have reported.  Whatever is unknown restricts nothing.
+  struct Findings {
+    std::set<raft::NodeId> lost_replicas;         // whose files are gone
+    std::set<uint64_t> lost_quorums;              // groups that cannot carry out a move
+    std::map<uint64_t, uint64_t> copy_bytes;      // by group
+    std::map<raft::NodeId, uint64_t> room_bytes;  // by node, after the moves in progress
   };
-  void set_losses(Losses losses) { losses_ = std::move(losses); }
+  void set_findings(Findings findings) { found_ = std::move(findings); }
 
   // Adds `keyspace`, which needs only its name, its settings and what it inherits.  It goes to
   // `nodes`, or to the `replicas` nodes that have the fewest.  If neither is given, it gets three
@@ -70,6 +74,9 @@ class Placement {
  private:
   Result<const Host*> named_host(const std::string& name) const;
   Status check_quorum(const Keyspace& keyspace) const;
+  uint64_t copy_bytes(const Keyspace& keyspace, const Host& to) const;
+  Status check_room(const Keyspace& keyspace, const Host& host) const;
+  Status no_free_node(const Keyspace& keyspace) const;
   bool is_usable(const Host& host) const;
   const Host* emptiest_host(const Keyspace& keyspace) const;
   Status add_replica(Keyspace* keyspace, const Host& host, size_t position);
@@ -82,7 +89,7 @@ class Placement {
 
   Catalog& catalog_;
   const std::vector<Host> hosts_;
-  Losses losses_;
+  Findings found_;
   std::vector<Move> moves_;
   std::string problem_;
 };

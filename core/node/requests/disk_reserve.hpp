@@ -28,6 +28,12 @@ inline uint64_t available_bytes(uint64_t free_bytes, uint64_t needed_bytes, uint
   return free_bytes - std::min(free_bytes, excess);
 }
 
+// Returns how much of the available space a copy of a whole replica may take. It stays clear of the
+// reserve, where the other keyspaces would refuse puts and drop their history.
+inline uint64_t room_for_copies(uint64_t available, uint64_t reserve) {
+  return available - std::min(available, reserve + reserve / 8);
+}
+
 class DiskReserve {
  public:
   explicit DiskReserve(Context& ctx) : ctx_(ctx) {}
@@ -41,6 +47,9 @@ class DiskReserve {
   bool on_unapplied_bytes(uint64_t bytes);
   uint64_t free_bytes() const { return free_bytes_; }  // UINT64_MAX: unknown
   bool space_low() const { return space_low_; }
+  uint64_t room_bytes() const {
+    return room_for_copies(available(), ctx_.options().disk_reserve_bytes);
+  }
   // Says why the space is low.
   std::string shortage() const;
   // The current size limit of the history.

@@ -1,5 +1,6 @@
 #include "runtime/keyspaces/hosted_replica.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/log_scope.hpp"
@@ -94,6 +95,7 @@ void HostedReplica::on_disk_use(uint64_t free_bytes, uint64_t needed_bytes, bool
   disk_use_.free_bytes = free_bytes;
   if (disk_reports_++ % DiskMonitor::kRoundsPerWalk == 0)
     disk_use_.used_bytes = {used_bytes_of(folder() + "/log"), used_bytes_of(folder() + "/state")};
+  state_bytes_ = disk_use_.used_bytes[1];
   replica_.on_disk_use(disk_use_, needed_bytes, is_low);
 }
 
@@ -113,9 +115,16 @@ void HostedReplica::after_round(const Node& node) {
   const uint64_t now_ms = replica_.process().clock->now_ms();
   if (!has_view && now_ms < next_progress_ms_) return;
   next_progress_ms_ = now_ms + kProgressIntervalMs;
-  const ReplicaProgress progress{applied.stored_keys,   applied.stored_bytes,
-                                 applied.index.value,   replica_.snapshot_bytes_received(),
-                                 auth_mode_of(applied), node.backup_time_ms()};
+  // The files may have garbage, and the data may be compressed.
+  const uint64_t copy_bytes =
+      std::min(state_bytes_.load(), applied.stored_bytes + applied.history_bytes);
+  const ReplicaProgress progress{applied.stored_keys,
+                                 applied.stored_bytes,
+                                 applied.index.value,
+                                 replica_.snapshot_bytes_received(),
+                                 auth_mode_of(applied),
+                                 node.backup_time_ms(),
+                                 copy_bytes};
   if (std::exchange(progress_, progress) != progress)
     report_([id = id_, progress](LocalReplicas& to) { to.on_progress(id, progress); });
   if (!has_view) return;

@@ -64,6 +64,7 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
   const Report report_;
   std::atomic<const char*> stop_step_{""};
   std::atomic<bool> serves_{false};
+  std::atomic<uint64_t> state_bytes_{0};     // on the disk
   std::optional<NodeView> unreported_;       // [raft-thread]
   std::optional<ReplicaProgress> progress_;  // [raft-thread] as reported
   uint64_t next_progress_ms_ = 0;            // [raft-thread]

@@ -20,22 +20,26 @@ namespace {
 
 constexpr std::chrono::seconds kHostingRetry{1};
 constexpr uint64_t kCatalogAgeMsMax = 3'000;  // a host-only node is polled every second
-// A restore leaves this much above the reserve, for the files that its stores write when they
-// close.
-constexpr uint64_t kRestoreMarginBytes = 32 << 20;
+// A restore leaves this much room, for the files that its stores write when they close.
+constexpr uint64_t kRestoreMarginBytes = 16 << 20;
 
 // Keeps the replica alive while the transport has its stream.
 class ReplicaStream final : public plugin::RxStream {
  public:
-  ReplicaStream(ReplicaSet::ReplicaPtr owner, std::unique_ptr<plugin::RxStream> stream)
-      : owner_(std::move(owner)), stream_(std::move(stream)) {}
-  Status write(Bytes chunk) override { return stream_->write(chunk); }
+  ReplicaStream(ReplicaSet::ReplicaPtr owner, std::unique_ptr<plugin::RxStream> stream,
+                std::function<Status()> may_write)
+      : owner_(std::move(owner)), stream_(std::move(stream)), may_write_(std::move(may_write)) {}
+  Status write(Bytes chunk) override {
+    if (Status s = may_write_(); !s.ok()) return s;
+    return stream_->write(chunk);
+  }
   Status finish() override { return stream_->finish(); }
   void abort(Code why) override { stream_->abort(why); }
 
  private:
   const ReplicaSet::ReplicaPtr owner_;
   const std::unique_ptr<plugin::RxStream> stream_;
+  const std::function<Status()> may_write_;
 };
 
 Status not_hosted(const Keyspace& keyspace, const std::string& self) {
@@ -84,6 +88,7 @@ Status ReplicaSet::claim(const ProcessOptions& options, const IdentityFile& node
   options_.master_keys = {};
   options_.master_keys.restore_key = options.master_keys.restore_key;
   history_ = options_.node.history;
+  space_.open(options_.data_dir, options_.node.disk_reserve_bytes);
   Result<ReplicaFiles> files =
       read_replica_files(options_.data_dir, node.id, keys_->keyring(), node.has_hosted);
   if (!files) return files.status();
@@ -326,11 +331,21 @@ Result<std::unique_ptr<plugin::RxStream>> ReplicaSet::on_stream(const kvs_stream
       replica = find(frame->to);
   }
   if (replica == nullptr) return Status(Code::kBusy, "this node does not know the replicas yet");
+  // A voter may use the reserve: its group needs it, and the snapshot replaces its old state.
+  const bool joins = !replica->serves();
+  const raft::NodeId id = frame->to;
+  if (Status s = joins ? space_.begin_snapshot(id) : Status(); !s.ok()) return s;
   Result<std::unique_ptr<plugin::RxStream>> stream =
       replica->replica().accept_snapshot(frame->from, frame->message.view());
   if (!stream) return stream.status();
+  if (!space_.lacks_space(id)) report([id](LocalReplicas& to) { to.on_lacks_space(id, false); });
+  const auto may_write = [this, id, joins] {
+    Status fits = joins ? space_.check_chunk(id) : Status();
+    if (!fits.ok()) report([id](LocalReplicas& to) { to.on_lacks_space(id, true); });
+    return fits;
+  };
   return std::unique_ptr<plugin::RxStream>(
-      std::make_unique<ReplicaStream>(std::move(replica), std::move(*stream)));
+      std::make_unique<ReplicaStream>(std::move(replica), std::move(*stream), may_write));
 }
 
 // ---- The thread
@@ -413,12 +428,10 @@ Status ReplicaSet::may_restore(raft::NodeId replica, const std::string& backup,
     if (is_stopping_ || catalog_->has_dropped(replica))
       return {Code::kCancelled, "the restore was interrupted"};
   }
+  if (space_.room_bytes() >= kRestoreMarginBytes + needed_bytes) return Status();
   const Result<uint64_t> free = free_bytes_of(folders_.at(replica));
   if (!free) return free.status();
   const uint64_t reserve = options_.node.disk_reserve_bytes;
-  if (available_bytes(*free, needed_bytes_, reserve) >=
-      reserve + kRestoreMarginBytes + needed_bytes)
-    return Status();
   return {Code::kNoSpace,
           fmt::format("the backup of {} MiB does not fit: the restore stopped with {} MiB free, to "
                       "protect the reserve of {} MiB. Add disk space, or move {} to another node",
@@ -541,6 +554,7 @@ Status ReplicaSet::destroy(raft::NodeId id) {
   if (Status s = remove_replica_folder(folder); !s.ok()) return s;
   KVS_LOG(kInfo, "keyspace", "deleted {}", folder);
   folders_.erase(id);
+  space_.forget(id);
   return Status();
 }
 

@@ -23,6 +23,7 @@
 
 #include "controller/replicas/hosting.hpp"
 #include "runtime/data_dir/identity_file.hpp"
+#include "runtime/keyspaces/copy_space.hpp"
 #include "runtime/keyspaces/hosted_replica.hpp"
 #include "runtime/keyspaces/replica_files.hpp"
 #include "runtime/keyspaces/shared_log.hpp"
@@ -71,8 +72,7 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   // See kvs_engine.calls_end.
   void end_calls() const;
   void on_topology(const TopologyPtr& topology);
-  // The disk space that the running replicas, including that of `default`, need for accepted work.
-  void set_needed_bytes(uint64_t bytes) { needed_bytes_ = bytes; }
+  CopySpace& space() { return space_; }
   void set_history(const HistoryLimits& history);
 
   void on_frames(std::span<const IncomingMessage> messages) override;
@@ -107,7 +107,7 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   RaftLoop loop_;
   SharedSender sender_;
   std::atomic<bool> has_replicas_{false};  // spares a cluster without keyspaces the mutex
-  std::atomic<uint64_t> needed_bytes_{0};
+  CopySpace space_;
 
   // The server's thread until start() returns, then `kvs-keyspaces`.
   raft::NodeId node_;

@@ -1,0 +1,49 @@
+// Keeps the snapshots for new replicas out of the node's disk reserve.
+//
+// Concurrency: any thread, after open().
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <mutex>
+#include <string>
+
+#include "base/status.hpp"
+#include "raft/types.hpp"
+
+namespace kvstore::node::runtime {
+
+class CopySpace {
+ public:
+  void open(std::string data_dir, uint64_t reserve_bytes);
+  // The disk space that the running replicas, including that of `default`, need for accepted work.
+  void set_needed_bytes(uint64_t bytes) { needed_bytes_ = bytes; }
+  // See room_for_copies().  A disk that cannot be measured has no limit.
+  uint64_t room_bytes() const;
+
+  // Call these before a snapshot, and before each of its chunks.  They return NO_SPACE to refuse
+  // it. After a snapshot that did not fit, the next one waits until there is more room, or for a
+  // minute.
+  Status begin_snapshot(raft::NodeId replica);
+  Status check_chunk(raft::NodeId replica);
+  // Returns true if a snapshot did not fit, and the room has not grown since.
+  bool lacks_space(raft::NodeId replica);
+  void forget(raft::NodeId replica);
+
+ private:
+  struct Attempt {
+    uint64_t room_bytes = 0;  // when it began
+    bool lacks_space = false;
+    std::chrono::steady_clock::time_point paused_until = {};
+  };
+
+  std::string data_dir_;
+  uint64_t reserve_bytes_ = 0;
+  std::atomic<uint64_t> needed_bytes_{0};
+  std::mutex mutex_;
+  std::map<raft::NodeId, Attempt> attempts_;  // the latest of each replica
+};
+
+}  // namespace kvstore::node::runtime
