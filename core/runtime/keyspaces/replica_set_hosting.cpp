@@ -1,0 +1,255 @@
+// The part of ReplicaSet that runs on `kvs-keyspaces`: it creates, starts and deletes the replicas.
+#include <chrono>
+#include <utility>
+
+#include <fmt/format.h>
+#include <pthread.h>
+#include <unistd.h>
+
+#include "base/log.hpp"
+#include "runtime/keyspaces/new_stores.hpp"
+#include "runtime/keyspaces/replica_set.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+constexpr std::chrono::seconds kHostingRetry{1};
+// A restore leaves this much room, for the files that its stores write when they close.
+constexpr uint64_t kRestoreMarginBytes = 16 << 20;
+
+bool restores(const Keyspace& keyspace, raft::NodeId replica) {
+  return keyspace.is_restored && keyspace.founders.find(replica) != nullptr;
+}
+
+}  // namespace
+
+Status ReplicaSet::in_keyspace(const Keyspace& keyspace, const Status& status) {
+  if (status.ok()) return status;
+  return {status.code(), fmt::format("keyspace '{}': {}", keyspace.name, status.message()),
+          status.reason()};
+}
+
+void ReplicaSet::run() {
+  pthread_setname_np(pthread_self(), "kvs-keyspaces");
+  while (true) {
+    {
+      std::unique_lock lock(mutex_);
+      const auto is_due = [this] { return has_work_ || is_stopping_; };
+      if (!must_repeat_) {
+        wake_.wait(lock, is_due);
+      } else {
+        wake_.wait_for(lock, kHostingRetry, is_due);
+      }
+      if (is_stopping_) return;
+    }
+    if (Status s = follow_catalog(); !s.ok()) return home_->process().fatal(s);
+  }
+}
+
+Status ReplicaSet::follow_catalog() {
+  CatalogPtr catalog;
+  {
+    std::lock_guard lock(mutex_);
+    has_work_ = false;
+    catalog = catalog_;
+  }
+  lacks_room_ = false;
+  Status status = hosting_->update(catalog);
+  drop_deleted_writes();
+  must_repeat_ = !close_unused(/*waits=*/false) || !status.ok();
+  if (status.code() == Code::kCancelled) return Status();  // a restore was put off
+  const bool may_pass = status.code() == Code::kNoSpace || status.code() == Code::kNoMemory ||
+                        (status.code() == Code::kBusy && lacks_room_);
+  if (std::exchange(last_problem_, status.message()) != status.message() && may_pass)
+    KVS_LOG(kWarn, "keyspace", "{}; trying again every second", status.message());
+  return may_pass ? Status() : status;
+}
+
+// Unless `waits`, it leaves those whose threads may wait for a peer, and then returns false.
+bool ReplicaSet::close_unused(bool waits) {
+  std::vector<std::unique_ptr<HostedReplica>> unused;
+  {
+    std::lock_guard lock(mutex_);
+    unused.swap(unused_);
+  }
+  bool has_closed_all = true;
+  for (std::unique_ptr<HostedReplica>& replica : unused) {
+    if (!waits && replica->replica().is_sending_snapshot()) {
+      has_closed_all = false;
+      std::lock_guard lock(mutex_);
+      unused_.push_back(std::move(replica));
+      continue;
+    }
+    const raft::NodeId id = replica->id();
+    replica.reset();
+    if (doomed_.erase(id) == 0) continue;
+    if (Status s = destroy(id); !s.ok())
+      KVS_LOG(kWarn, "keyspace", "{}; the next start tries again", s.message());
+  }
+  return has_closed_all;
+}
+
+// A deleted replica has its stores open until its last handle is closed, and the plugins allow only
+// KVS_STORAGE_INSTANCES_MAX.
+Status ReplicaSet::make_room() {
+  close_unused(/*waits=*/false);
+  if (running().size() + doomed_.size() < Catalog::kNodeReplicasMax) return Status();
+  lacks_room_ = true;
+  return {Code::kBusy, "clients still use a deleted replica, whose place this one needs"};
+}
+
+// A restore gives up before it reaches the reserve.  There, the other keyspaces would refuse puts
+// and drop their history, and on a full disk this thread would wait forever.
+Status ReplicaSet::may_restore(raft::NodeId replica, const std::string& backup,
+                               uint64_t needed_bytes) const {
+  {
+    const std::lock_guard lock(mutex_);
+    if (is_stopping_ || catalog_->has_dropped(replica))
+      return {Code::kCancelled, "the restore was interrupted"};
+  }
+  if (space_.room_bytes() >= kRestoreMarginBytes + needed_bytes) return Status();
+  const Result<uint64_t> free = free_bytes_of(folders_.at(replica));
+  if (!free) return free.status();
+  const uint64_t reserve = options_.node.disk_reserve_bytes;
+  return {Code::kNoSpace,
+          fmt::format("the backup of {} MiB does not fit: the restore stopped with {} MiB free, to "
+                      "protect the reserve of {} MiB. Add disk space, or move {} to another node",
+                      used_bytes_of(backup) >> 20, *free >> 20, reserve >> 20, backup)};
+}
+
+// The file `keyspaces` records the journal before it gets a write, so that its loss is noticed.
+Status ReplicaSet::open_shared_log() {
+  if (shared_log_ != nullptr || lacks_journal_ || (!has_journal_ && !home_->shares_syncs()))
+    return Status();
+  auto log = std::make_unique<SharedLog>();
+  Status status = log->open(options_, *keys_, !has_journal_, home_->process().fatal);
+  if (status.ok() && !has_journal_)
+    status = write_hosting_record(options_.data_dir, node_, keys_->keyring(), hosting_->record(),
+                                  /*has_journal=*/true);
+  if (!status.ok()) return status;
+  has_journal_ = true;
+  shared_log_ = std::move(log);
+  return Status();
+}
+
+void ReplicaSet::drop_deleted_writes() {
+  if (shared_log_ == nullptr) return;
+  shared_log_->writer()->drop_absent(
+      [saved = hosting_->record().catalog](raft::NodeId id) { return saved->has_dropped(id); });
+}
+
+ReplicaOptions ReplicaSet::options_for(const Keyspace& keyspace, raft::NodeId replica) {
+  const std::string& folder =
+      folders_.emplace(replica, replica_folder(options_.data_dir, keyspace, replica)).first->second;
+  return replica_options(options_, keyspace, folder);
+}
+
+Status ReplicaSet::save(const HostingRecord& record) {
+  const std::string backup = std::exchange(used_backup_, {});
+  if (Status s =
+          write_hosting_record(options_.data_dir, node_, keys_->keyring(), record, has_journal_);
+      !s.ok())
+    return s;
+  if (Status s = backup.empty() ? Status() : remove_replica_folder(backup); !s.ok())
+    KVS_LOG(kWarn, "keyspace", "{}", s.message());
+  return Status();
+}
+
+Status ReplicaSet::create(const Keyspace& keyspace, raft::NodeId replica) {
+  Status status = make_room();
+  if (status.ok()) status = mark_has_hosted_();
+  if (!status.ok()) return in_keyspace(keyspace, status);
+  const std::string staged =
+      fmt::format("{}/{}/{}", options_.data_dir, wire::kKeyspaceRestoresName, keyspace.name);
+  const std::string backup = restores(keyspace, replica) ? staged : "";
+  if (backup.empty() && ::access(staged.c_str(), F_OK) == 0) {
+    KVS_LOG(kWarn, "keyspace",
+            "{} is not used: to restore it, delete the keyspace and create it with --restore-on {}",
+            staged, options_.name);
+  }
+  const ReplicaOptions options = options_for(keyspace, replica);
+  // A restore takes long, and only the APIs can cancel it.
+  if (is_starting_ && !backup.empty()) return {Code::kCancelled, "the node is starting"};
+  status = create_stores(options, *keys_, keyspace, replica,
+                         {backup, options_.master_keys.restore_key,
+                          std::bind_front(&ReplicaSet::may_restore, this, replica, backup)});
+  if (status.ok()) used_backup_ = backup;
+  if (status.code() == Code::kInvalid) failed_restores_[replica] = status.message();
+  return in_keyspace(keyspace, status);
+}
+
+Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
+  const Keyspace& keyspace = *catalog->keyspace_of(id);
+  if (Status s = make_room(); !s.ok()) return in_keyspace(keyspace, s);
+  if (Status s = open_shared_log(); !s.ok()) return s;
+  std::unique_lock lock(mutex_);
+  auto first = std::make_shared<Topology>(*topology_);
+  lock.unlock();
+  first->catalog = catalog;
+  Replica::Process process = home_->process();
+  process.loop = &loop_;
+  process.log_writer = shared_log_ ? shared_log_->writer() : nullptr;
+  process.peers = &sender_;
+  // The last reference may end on any thread, which must not wait for the stores to close.
+  const auto hand_back = [this](HostedReplica* unused) {
+    std::lock_guard held(mutex_);
+    unused_.emplace_back(unused);
+    has_work_ = true;
+    wake_.notify_one();
+  };
+  ReplicaOptions options = options_for(keyspace, id);
+  if (options_.add_keyspace_metrics) options_.add_keyspace_metrics(&options);
+  ReplicaPtr replica(new HostedReplica(process, std::move(options), id, first,
+                                       std::bind_front(&ReplicaSet::report, this)),
+                     hand_back);
+  if (Status s = replica->start(*keys_, options_.apis, salvages_); !s.ok()) {
+    replica.reset();
+    close_unused(/*waits=*/false);
+    lock.lock();
+    has_work_ = false;  // the next attempt waits for kHostingRetry
+    return in_keyspace(keyspace, s);
+  }
+  KVS_LOG(kInfo, "keyspace", "keyspace={} started in {}", keyspace.name, replica->folder());
+  has_replicas_ = true;
+  lock.lock();
+  replica->on_topology(topology_);
+  replica->replica().post([history = history_](Node& node) { node.set_history_limits(history); });
+  running_.emplace(id, std::move(replica));
+  return Status();
+}
+
+Status ReplicaSet::destroy(raft::NodeId id) {
+  std::unique_lock lock(mutex_);
+  const ReplicaPtr replica = find(id);
+  running_.erase(id);
+  lock.unlock();
+  if (replica != nullptr) {
+    replica->retire(
+        {Code::kClosed, "the keyspace was deleted, or its replica on this node was moved"});
+    doomed_.insert(id);
+    return Status();
+  }
+  const std::string folder = folders_.at(id);
+  if (Status s = remove_replica_folder(folder); !s.ok()) return s;
+  KVS_LOG(kInfo, "keyspace", "deleted {}", folder);
+  folders_.erase(id);
+  space_.forget(id);
+  return Status();
+}
+
+void ReplicaSet::on_lost(const Keyspace& keyspace, raft::NodeId replica) {
+  std::string problem =
+      fmt::format("{} is missing: move the replica, also to this node, to build it again",
+                  replica_folder(options_.data_dir, keyspace, replica));
+  if (const auto failed = failed_restores_.extract(replica)) {
+    problem = failed.mapped() + "; then delete the keyspace with --force, and create it again";
+  } else if (restores(keyspace, replica)) {
+    problem +=
+        "; but if its restore has failed, delete the keyspace with --force, and create it again";
+  }
+  KVS_LOG(kError, "keyspace", "keyspace={} has no replica on this node: {}", keyspace.name,
+          problem);
+  report([replica, problem](LocalReplicas& to) { to.on_lost(replica, problem); });
+}
+
+}  // namespace kvstore::node::runtime
