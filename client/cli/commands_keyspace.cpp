@@ -1,7 +1,5 @@
 // keyspace create, update, get, list, delete, move, rebalance; member drain, replace.
 #include <algorithm>
-#include <map>
-#include <thread>
 
 #include <fmt/format.h>
 
@@ -10,31 +8,13 @@
 #include "exit_code.hpp"
 #include "json_out.hpp"
 #include "keyspace_problem.hpp"
+#include "keyspace_waits.hpp"
 #include "progress.hpp"
 
 namespace kvstore::cli {
 namespace {
 
 using client::Keyspace;
-
-constexpr std::chrono::milliseconds kKeyspacePoll = 250ms;
-constexpr std::chrono::seconds kBlockedQuietly{3};  // long enough for an election
-
-bool has_replica(const Keyspace& keyspace, const char* state) {
-  return std::ranges::count(keyspace.replicas, state, &Keyspace::Replica::state) != 0;
-}
-
-std::string replicas_text(const Keyspace& keyspace) {
-  std::vector<std::string> all;
-  for (const Keyspace::Replica& replica : keyspace.replicas) {
-    std::string note = replica.state;
-    if (replica.received_bytes != 0)
-      note += ", " + format_bytes(replica.received_bytes) + " received";
-    if (replica.lag != 0) note += ", lag " + std::to_string(replica.lag);
-    all.push_back(replica.node_id + (note == "voter" ? "" : " (" + note + ")"));
-  }
-  return escape(fmt::format("{}", fmt::join(all, ", ")));
-}
 
 // Returns a text such as "12 of 100".
 std::string usage_text(std::optional<uint64_t> used, std::optional<uint64_t> limit,
@@ -74,25 +54,6 @@ void print_keyspaces(const std::vector<Keyspace>& keyspaces, Io& io) {
   }
 }
 
-// Polls the keyspaces for as long as one of them is busy, and shows that one.
-client::Result<client::KeyspaceList> await_keyspaces(
-    client::Client& client, Progress& progress,
-    const std::function<bool(const Keyspace&)>& is_busy) {
-  for (uint64_t total = 0;; std::this_thread::sleep_for(kKeyspacePoll)) {
-    auto list = client.list_keyspaces();
-    if (!list) return list;
-    std::vector<Keyspace> busy;
-    std::ranges::copy_if(list->keyspaces, std::back_inserter(busy), is_busy);
-    if (busy.empty()) {
-      progress.finish();
-      return list;
-    }
-    total = std::max<uint64_t>(total, busy.size());
-    progress.set_total(total, "keyspaces");
-    progress.update(total - busy.size(), escape(busy[0].name) + ": " + replicas_text(busy[0]));
-  }
-}
-
 void print_started(client::Client& client, const client::Moves& started, Io& io) {
   if (started.moves.empty()) return;
   for (const auto& [keyspace, from, to] : started.moves) {
@@ -114,54 +75,14 @@ void print_started(client::Client& client, const client::Moves& started, Io& io)
   }
 }
 
-client::Error lost_quorum_error(const std::string& problem) {
-  return {client::ErrorKind::kRefused, "quorum_loss", problem};
-}
-
-// Also waits for the moves of an earlier command, so that this one can be repeated.
-std::optional<client::Error> await_moves(const Options& options, client::Client& client, Io& io) {
-  const std::string& name = options.keyspaces.keyspace.name;
-  const auto is_moving = [&](const Keyspace& one) {
-    return one.name != "default" && (name.empty() || one.name == name) &&
-           (has_replica(one, "leaving") || has_replica(one, "joining") || is_move_blocked(one));
-  };
-  struct Block {
-    std::chrono::steady_clock::time_point since = std::chrono::steady_clock::now();
-    std::string shown;
-  };
-  std::map<std::string, Block> blocks;
-  Progress progress(io, options.command);
-  const auto done = await_keyspaces(client, progress, [&](const Keyspace& one) {
-    if (!is_moving(one) || has_lost_quorum(one)) return false;
-    if (!is_move_blocked(one) && !one.leader.empty()) {
-      blocks.erase(one.name);
-      return true;
-    }
-    Block& block = blocks[one.name];
-    const auto time = std::chrono::steady_clock::now() - block.since;
-    if (const auto limit = options.keyspaces.give_up_after; limit && time >= *limit) return false;
-    const std::string problem = problem_of(one);
-    if (time >= kBlockedQuietly && options.format == Format::kTable &&
-        std::exchange(block.shown, problem) != problem) {
-      progress.finish();
-      io.err << "waiting: " << escape(problem) << std::endl;
-    }
-    return true;
-  });
-  if (!done) return done.error();
-  const auto stuck = std::ranges::find_if(done->keyspaces, is_moving);
-  if (stuck == done->keyspaces.end()) return std::nullopt;
-  if (!has_lost_quorum(*stuck))
-    return client::Error{client::ErrorKind::kRefused, "move_blocked", problem_of(*stuck)};
-  return lost_quorum_error("a move cannot end, because " + problem_of(*stuck));
-}
-
 int report_moves(const Options& options, client::Client& client, Io& io,
                  const client::Result<client::Moves>& started, const std::string& otherwise) {
   if (!started) return fail(options, io, started.error());
   const bool is_table = options.format == Format::kTable;
   if (is_table) print_started(client, *started, io);
-  if (const auto error = options.keyspaces.waits ? await_moves(options, client, io) : std::nullopt)
+  if (const auto error = options.keyspaces.waits
+                             ? await_moves(options, client, io, options.keyspaces.keyspace.name)
+                             : std::nullopt)
     return fail(options, io, *error);
   const std::string moves = count_text(started->moves.size(), "move");
   if (const Json skipped = sdk::parse_json<Json>(started->json)["problem"]; skipped.is_string()) {
@@ -182,14 +103,8 @@ int report_moves(const Options& options, client::Client& client, Io& io,
 int run_keyspace_create(const Options& options, client::Client& client, Io& io) {
   const client::NewKeyspace& wanted = options.keyspaces.keyspace;
   auto created = client.create_keyspace(wanted);
-  if (created && !wanted.restore_on.empty()) {
-    Progress progress(io, options.command);
-    const auto done = await_keyspaces(client, progress, [&](const Keyspace& one) {
-      return one.name == wanted.name && one.leader.empty() && !has_replica(one, "lost") &&
-             !has_replica(one, "unreachable");
-    });
-    created = done ? client.get_keyspace(wanted.name) : done.error();
-  }
+  if (created && !wanted.restore_on.empty())
+    created = await_restore(options, client, io, wanted.name, wanted.restore_on);
   if (!created) return fail(options, io, created.error());
   const bool serves = !created->leader.empty();
   if (options.format == Format::kJson) {

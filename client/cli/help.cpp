@@ -53,6 +53,7 @@ constexpr const char* kExamples[] = {
     "keyspace delete events --force",
     "keyspace move events node1 node4 --wait",
     "keyspace rebalance --wait",
+    "keyspace recover events --dry-run",
     "feature-level status",
     "feature-level raise",
     "snapshot save state.snapshot",

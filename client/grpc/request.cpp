@@ -51,6 +51,7 @@ constexpr Route kRoutes[] = {
     {"PUT", "/keyspaces/*", "UpdateKeyspace", "name"},
     {"DELETE", "/keyspaces/*", "DeleteKeyspace", "name"},
     {"POST", "/cluster/move", "MoveReplica"},
+    {"POST", "/cluster/recover-keyspace", "RecoverKeyspace"},
     {"POST", "/cluster/rebalance", "Rebalance"},
     {"POST", "/cluster/drain", "DrainNode"},
     {"POST", "/cluster/replace", "ReplaceNode"},

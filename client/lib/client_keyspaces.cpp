@@ -37,6 +37,14 @@ const Json& elements(const Json& object, const char* name) {
   return list != nullptr ? *list : kNone;
 }
 
+std::vector<std::string> names_in(const Json& object, const char* field) {
+  std::vector<std::string> names;
+  for (const Json& name : elements(object, field)) {
+    if (name.is_string()) names.push_back(name);
+  }
+  return names;
+}
+
 Keyspace to_keyspace(const Json& document, std::string json) {
   Keyspace out;
   out.name = get_string(document, "name");
@@ -126,9 +134,7 @@ Result<KeyspaceList> Client::list_keyspaces() {
   KeyspaceList out{{}, {}, response->http.body};
   for (const Json& keyspace : elements(*document, "keyspaces"))
     out.keyspaces.push_back(to_keyspace(keyspace, text_of(keyspace)));
-  for (const Json& node : elements(*document, "drained")) {
-    if (node.is_string()) out.drained.push_back(node);
-  }
+  out.drained = names_in(*document, "drained");
   return out;
 }
 
@@ -144,6 +150,24 @@ Result<Moves> Client::move_replica(const std::string& keyspace, const std::strin
   Json document = {{"name", keyspace}, {"from", from}};
   if (!to.empty()) document["to"] = to;
   return moves_result(impl_->run_json(write_call("POST", kApi + "/cluster/move"), document));
+}
+
+Result<Recovery> Client::recover_keyspace(const std::string& name, const RecoveryOptions& options) {
+  Json request = {{"name", name}, {"force", options.force}, {"dry_run", options.dry_run}};
+  if (!options.from.empty()) request["from"] = options.from;
+  const auto response =
+      impl_->run_json(write_call("POST", kApi + "/cluster/recover-keyspace"), request);
+  const Result<Json> document = document_with("survivors", response);
+  if (!document) return document.error();
+  Recovery out{get_string(*document, "from"),
+               {},
+               names_in(*document, "nodes"),
+               get_number(*document, "replicas_before"),
+               response->http.body};
+  for (const Json& one : elements(*document, "survivors"))
+    out.survivors.push_back(
+        {get_string(one, "node_id"), get_number(one, "term"), get_number(one, "index")});
+  return out;
 }
 
 Result<Moves> Client::rebalance() {

@@ -30,6 +30,7 @@ void Controller::add_verbs() {
       {"keyspace.create", call_part<&Controller::keyspaces_, &KeyspaceVerbs::create>},
       {"keyspace.update", call_part<&Controller::keyspaces_, &KeyspaceVerbs::update>},
       {"keyspace.delete", call_part<&Controller::keyspaces_, &KeyspaceVerbs::remove>},
+      {"keyspace.recover", call_part<&Controller::keyspaces_, &KeyspaceVerbs::recover>},
       {"keyspace.move", call_part<&Controller::keyspaces_, &KeyspaceVerbs::move>},
       {"keyspace.rebalance", call_part<&Controller::keyspaces_, &KeyspaceVerbs::rebalance>},
       {"keyspace.list", call_part<&Controller::keyspaces_, &KeyspaceVerbs::list>},

@@ -35,7 +35,7 @@ struct ChangePosition {
 // The feature level of a new cluster.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
 // The highest feature level that this build supports.
-inline constexpr uint32_t kFeatureLevelMax = 15;
+inline constexpr uint32_t kFeatureLevelMax = 16;
 // The feature level that added what etcd's API needs.  README.md lists the changes.
 inline constexpr uint32_t kEtcdLevel = 5;
 // The feature level from which a node can be admitted by its address alone.
@@ -62,6 +62,8 @@ inline constexpr uint32_t kSharedLeasesLevel = 13;
 inline constexpr uint32_t kWideComparesLevel = 14;
 // The feature level from which a store keeps its lineage through changes of its role.
 inline constexpr uint32_t kLineageLevel = 15;
+// The feature level from which a keyspace can be recovered, and a move be cancelled.
+inline constexpr uint32_t kRecoveryLevel = 16;
 
 // The time and the author of a change.  It is only information: no outcome may depend on it.
 struct Origin {

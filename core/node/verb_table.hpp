@@ -60,6 +60,7 @@ inline constexpr Verb kRows[] = {
 {"keyspace.create",     kCluster, kLeader, kRoot,     kChange,   kNormal, kCall, kAdmin,  kRestore},
 {"keyspace.update",     kCluster, kLeader, kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"keyspace.delete",     kCluster, kLeader, kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
+{"keyspace.recover",    kCluster, kLeader, kRoot,     kChange,   kNormal, kCall, kAdmin,  kNodes},
 {"keyspace.move",       kCluster, kLeader, kMembers,  kChange,   kNormal, kCall, kAdmin,  kNodes},
 {"keyspace.rebalance",  kCluster, kLeader, kMembers,  kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"keyspace.list",       kCluster, kLeader, kUser,     kNone,     kNormal, kCall, kRead,   kCommon},

@@ -16,7 +16,7 @@ kvs_library(kvstore_runtime
           engine/key_counts.cpp engine/mirror_verbs.cpp engine/snapshot_export.cpp engine/watch_service.cpp
           keyspaces/copy_space.cpp keyspaces/engine_router.cpp keyspaces/hosted_replica.cpp keyspaces/new_stores.cpp
           keyspaces/replica_files.cpp keyspaces/replica_set.cpp keyspaces/replica_set_hosting.cpp
-          keyspaces/shared_log.cpp keyspaces/shared_sender.cpp
+          keyspaces/shared_log.cpp keyspaces/shared_sender.cpp keyspaces/survivor.cpp
           peers/peer_authenticator.cpp peers/peer_metrics.cpp peers/transport_host.cpp
           replica/apply_thread.cpp replica/etcd_metrics.cpp replica/log_thread.cpp
           replica/log_writer.cpp replica/node_metrics.cpp replica/recovery.cpp replica/replica.cpp

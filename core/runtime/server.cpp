@@ -487,15 +487,7 @@ Status Server::read_snapshot(const std::function<Status(std::string_view)>& sink
     return invalid("this node is host-only, and has no replica of the keyspace 'default'");
   const auto view = impl_->replica.engine()->parts().state->open_view();
   if (!view) return view.status();
-  std::optional<wire::SnapshotFrames> frames;
-  Result<std::string> piece =
-      begin_snapshot_file(view->get(), impl_->identity, impl_->clock.wall_ms(), &frames);
-  if (!piece) return piece.status();
-  for (;; piece->clear()) {
-    const Result<bool> has_more = frames->next(&*piece);
-    const Status status = has_more ? sink(*piece) : has_more.status();
-    if (!status.ok() || !*has_more) return status;
-  }
+  return export_snapshot_file(view->get(), impl_->identity, impl_->clock.wall_ms(), sink);
 }
 
 void Server::control(ControlPtr control) {

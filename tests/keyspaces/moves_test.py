@@ -177,3 +177,16 @@ def test_a_move_that_does_not_fit_harms_nothing():
         assert "low disk space" not in host.log()
         filler.unlink()
         wait_for("the move", lambda: nodes_of(first, "large") == ["node2"], 120)
+
+
+def test_a_blocked_move_is_cancelled():
+    with Cluster() as cluster:
+        first, host = cluster[0], add_host(cluster)
+        create(first, "events", nodes=[first.name])
+        files = list(first.data_dir.glob("replicas/*"))
+        host.kill()
+        said = client(first, "keyspace", "move", "events", "node1", "node2", "--wait", "--give-up-after=1s", code=5)
+        assert "cancel it with 'kvstore-client keyspace move events node2 node1'" in said, said
+        client(first, "keyspace", "move", "events", "node2", "node1", "--wait")
+        equal(nodes_of(first, "events"), ["node1"])
+        equal(list(first.data_dir.glob("replicas/*")), files)

@@ -124,6 +124,58 @@ TEST_CASE_FIXTURE(Fixture, "a move that would lose data or has no target is refu
   CHECK_FALSE(catalog.has_dropped({4}));
 }
 
+TEST_CASE_FIXTURE(Fixture, "the moves of one command share the room of their target") {
+  add_hosts(3);
+  for (const char* name : {"a", "b", "c"}) REQUIRE(create(name, 0, {"n1"}).ok());
+  Placement::Findings found;
+  found.copy_bytes = {{1, 60}, {2, 60}, {3, 60}};
+  found.room_bytes = {{hosts[1].id, 100}, {hosts[2].id, 120}};
+  Placement placement = edit();
+  placement.set_findings(found);
+  REQUIRE(placement.drain("n1").ok());
+  CHECK(catalog.replicas_on(hosts[1].id) == 1);
+  CHECK(catalog.replicas_on(hosts[2].id) == 2);
+}
+
+TEST_CASE_FIXTURE(Fixture, "a move that is cancelled too late builds the old replica again") {
+  add_hosts(2);
+  REQUIRE(create("s", 0, {"n1"}).ok());
+  Placement::Findings found;
+  found.may_stay = {raft::NodeId{1}};
+  Placement placement = edit();
+  placement.set_findings(found);
+  REQUIRE(placement.move("s", "n1", "n2").ok());
+  REQUIRE(placement.move("s", "n2", "n1").ok());
+  CHECK(catalog.find("s")->staying_on("n1")->id.value == 1);
+  placement.renew({1});
+  CHECK(catalog.has_dropped({1}));
+  CHECK(catalog.find("s")->staying_on("n1")->id.value == 3);
+  CHECK(catalog.find("s")->find({2})->leaving);
+}
+
+TEST_CASE_FIXTURE(Fixture,
+                  "a catalog has format 2 only while it keeps the survivors of a recovery") {
+  add_hosts(2);
+  REQUIRE(create("s", 0, {"n1", "n2"}).ok());
+  const Keyspace before = *catalog.find("s");
+  for (int attempt = 0; attempt < 2; ++attempt)
+    REQUIRE(edit().recover("s", {1}, {before.replicas[1]}, "n2").ok());
+  CHECK(catalog.find("s")->cluster != before.cluster);
+  CHECK(catalog.owner_of({2})->group == before.group);
+  CHECK(catalog.has_dropped({1}));
+  catalog.version = 1;
+  CHECK(catalog.encode()[0] == 2);
+  CHECK(**Catalog::decode({1, catalog.encode()}) == catalog);
+  SUBCASE("it succeeds") {
+    edit().drop({2});
+  }
+  SUBCASE("the keyspace is deleted") {
+    REQUIRE(edit().remove("s").ok());
+  }
+  CHECK(catalog.has_dropped({2}));
+  CHECK(catalog.encode()[0] == 1);
+}
+
 TEST_CASE_FIXTURE(Fixture, "a keyspace that shrinks loses its unreachable replicas first") {
   add_hosts(5);
   REQUIRE(create("s", 0, {"n1"}).ok());

@@ -281,6 +281,8 @@ class KeyspacesRun {
                fmt::format(R"({{"name":"{}","keys_max":{},"replicas":{}}})", keyspace->name,
                            world_.between(5, 9),
                            resizes ? world_.between(1, cluster_.size()) : keyspace->staying()));
+    } else if (dice < 70 && keyspace->staying() != keyspace->replicas.size()) {
+      cancel_move(*keyspace);
     } else if (dice < 85) {
       const std::string& from =
           keyspace->replicas[world_.below(keyspace->replicas.size())].node_name;
@@ -293,6 +295,14 @@ class KeyspacesRun {
     } else {
       run_verb(Fault::kReplicaMoved, "keyspace.rebalance", "{}");
     }
+  }
+
+  void cancel_move(const node::Keyspace& keyspace) {
+    const auto newest = std::ranges::max_element(keyspace.replicas, {}, &node::ReplicaInfo::id);
+    const auto old = std::ranges::find(keyspace.replicas, true, &node::ReplicaInfo::leaving);
+    run_verb(Fault::kReplicaMoved, "keyspace.move",
+             fmt::format(R"({{"name":"{}","from":"{}","to":"{}"}})", keyspace.name,
+                         newest->node_name, old->node_name));
   }
 
   // A busy leader applies a change of members long after it has committed it.

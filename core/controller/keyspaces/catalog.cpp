@@ -15,6 +15,7 @@ namespace kvstore::node {
 namespace {
 
 constexpr uint8_t kCatalogFormat = 1;
+constexpr uint8_t kCatalogFormatWithPredecessors = 2;
 
 void encode_keyspace(const Keyspace& keyspace, Encoder* e) {
   e->bytes(keyspace.name);
@@ -78,17 +79,22 @@ Keyspace decode_keyspace(Decoder* d) {
 bool is_consistent(const Catalog& catalog) {
   std::set<uint64_t> groups;
   std::set<raft::NodeId> replicas;
+  const auto has_unique_ids = [&](const Keyspace& keyspace) {
+    if (keyspace.group == 0 || keyspace.group >= catalog.next_group) return false;
+    return groups.insert(keyspace.group).second &&
+           std::ranges::all_of(keyspace.replicas, [&](const ReplicaInfo& replica) {
+             return replica.id.value < catalog.next_replica && replicas.insert(replica.id).second;
+           });
+  };
   Bytes previous;
   for (const Keyspace& keyspace : catalog.keyspaces) {
     if (keyspace.name <= std::exchange(previous, keyspace.name)) return false;
-    if (keyspace.group == 0 || keyspace.group >= catalog.next_group) return false;
-    if (!groups.insert(keyspace.group).second) return false;
-    for (const ReplicaInfo& replica : keyspace.replicas) {
-      if (replica.id.value >= catalog.next_replica) return false;
-      if (!replicas.insert(replica.id).second) return false;
-    }
+    if (!has_unique_ids(keyspace)) return false;
   }
-  return true;
+  return std::ranges::all_of(catalog.predecessors, [&](const Keyspace& old) {
+    return has_unique_ids(old) && catalog.find(old.name) != nullptr &&
+           catalog.predecessor(old.name) == &old;
+  });
 }
 
 }  // namespace
@@ -127,7 +133,8 @@ Result<CatalogPtr> Catalog::decode(const kv::CatalogRecord& record) {
   auto catalog = std::make_shared<Catalog>();
   if (record.version == 0) return CatalogPtr(std::move(catalog));
   Decoder d(record.content);
-  if (d.u8() != kCatalogFormat) d.fail();
+  const uint8_t format = d.u8();
+  if (format != kCatalogFormat && format != kCatalogFormatWithPredecessors) d.fail();
   catalog->version = record.version;
   catalog->next_group = d.varint();
   catalog->next_replica = d.varint();
@@ -138,6 +145,11 @@ Result<CatalogPtr> Catalog::decode(const kv::CatalogRecord& record) {
     if (!catalog->drained.empty() && node <= *catalog->drained.rbegin()) d.fail();
     catalog->drained.insert(node);
   }
+  if (format == kCatalogFormatWithPredecessors) {
+    for (uint64_t n = d.count(); n != 0 && d.ok(); n--)
+      catalog->predecessors.push_back(decode_keyspace(&d));
+    if (catalog->predecessors.empty()) d.fail();
+  }
   if (!d.done() || !is_consistent(*catalog)) return corrupt("the catalog of keyspaces is damaged");
   return CatalogPtr(std::move(catalog));
 }
@@ -145,13 +157,15 @@ Result<CatalogPtr> Catalog::decode(const kv::CatalogRecord& record) {
 std::string Catalog::encode() const {
   std::string out;
   Encoder e(&out);
-  e.u8(kCatalogFormat);
+  e.u8(predecessors.empty() ? kCatalogFormat : kCatalogFormatWithPredecessors);
   e.varint(next_group);
   e.varint(next_replica);
   e.varint(keyspaces.size());
   for (const Keyspace& keyspace : keyspaces) encode_keyspace(keyspace, &e);
   e.varint(drained.size());
   for (const raft::NodeId node : drained) e.u64(node.value);
+  if (!predecessors.empty()) e.varint(predecessors.size());
+  for (const Keyspace& old : predecessors) encode_keyspace(old, &e);
   return out;
 }
 
@@ -171,6 +185,18 @@ const Keyspace* Catalog::keyspace_of(raft::NodeId replica) const {
   return found == keyspaces.end() ? nullptr : &*found;
 }
 
+const Keyspace* Catalog::predecessor(Bytes name) const {
+  const auto found = std::ranges::find(predecessors, name, &Keyspace::name);
+  return found == predecessors.end() ? nullptr : &*found;
+}
+
+const Keyspace* Catalog::owner_of(raft::NodeId replica) const {
+  for (const Keyspace& old : predecessors) {
+    if (old.find(replica) != nullptr) return &old;
+  }
+  return keyspace_of(replica);
+}
+
 size_t Catalog::most_replicas_on_a_node() const {
   std::map<raft::NodeId, size_t> counts;
   size_t most = 0;
@@ -183,8 +209,10 @@ size_t Catalog::most_replicas_on_a_node() const {
 
 size_t Catalog::replicas_on(raft::NodeId node) const {
   size_t count = 0;
-  for (const Keyspace& keyspace : keyspaces)
-    count += static_cast<size_t>(std::ranges::count(keyspace.replicas, node, &ReplicaInfo::node));
+  for (const auto* list : {&keyspaces, &predecessors}) {
+    for (const Keyspace& keyspace : *list)
+      count += static_cast<size_t>(std::ranges::count(keyspace.replicas, node, &ReplicaInfo::node));
+  }
   return count;
 }
 
@@ -196,8 +224,8 @@ Status validate_keyspace_name(Bytes name) {
 
 Status keyspace_lost_quorum(Bytes name) {
   return {Code::kConflict,
-          fmt::format("'{}' has lost too many replicas to elect a leader: unless their files can "
-                      "come back, restore it as in 'Recovering from failures' in docs/keyspaces.md",
+          fmt::format("'{0}' has lost too many replicas to elect a leader: unless their files can "
+                      "come back, run 'kvstore-client keyspace recover {0}'",
                       name),
           Reason::kQuorumLoss};
 }

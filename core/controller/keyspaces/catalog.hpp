@@ -22,7 +22,7 @@ struct ReplicaInfo {
   raft::NodeId id;    // its Raft id in the group.  Ids increase, and are never used again
   raft::NodeId node;  // the id of its node in `default`
   std::string node_name;
-  bool leaving = false;  // never reset: the group may already have removed it
+  bool leaving = false;
 
   // Messages are routed by id, so the address is only a unique placeholder.
   MemberInfo member() const;
@@ -69,6 +69,9 @@ struct Catalog {
   uint64_t next_replica = 1;
   std::vector<Keyspace> keyspaces;  // sorted by name
   std::set<raft::NodeId> drained;   // nodes that get a replica only if the caller names them
+  // The earlier groups of the keyspaces that are being recovered, with only their surviving
+  // replicas, the best first.  These keep their files, but do not run.
+  std::vector<Keyspace> predecessors;
 
   // CORRUPT for anything malformed.  A record of version 0 gives an empty catalog.
   static Result<std::shared_ptr<const Catalog>> decode(const kv::CatalogRecord& record);
@@ -79,11 +82,14 @@ struct Catalog {
   const Keyspace* find(Bytes name) const;
   Keyspace* find(Bytes name);
   const Keyspace* keyspace_of(raft::NodeId replica) const;
+  const Keyspace* predecessor(Bytes name) const;
+  // Like keyspace_of(), but it also finds a predecessor.
+  const Keyspace* owner_of(raft::NodeId replica) const;
   // Returns true if the replica existed and is gone, as opposed to newer than this catalog.
   bool has_dropped(raft::NodeId replica) const {
-    return replica.value < next_replica && keyspace_of(replica) == nullptr;
+    return replica.value < next_replica && owner_of(replica) == nullptr;
   }
-  // Includes those that are leaving.
+  // Includes those that are leaving, and those of predecessors.
   size_t replicas_on(raft::NodeId node) const;
   // Counts one of `default` too.
   size_t most_replicas_on_a_node() const;

@@ -49,7 +49,16 @@ std::string replacement_advice(const Keyspace& keyspace, const std::string& node
 }
 
 // Says how to do without the new replica on this node.
-std::string withdrawal_advice(const Keyspace& keyspace, const std::string& node) {
+std::string withdrawal_advice(const Keyspace& keyspace, const std::string& node,
+                              const std::set<std::string>& voters) {
+  // A new replica stands before the one that it replaces.
+  const ReplicaInfo* target = keyspace.staying_on(node);
+  for (const ReplicaInfo& old : keyspace.replicas) {
+    if (&old > target && old.leaving && keyspace.staying_on(old.node_name) == nullptr &&
+        voters.contains(old.node_name))
+      return fmt::format("cancel it with 'kvstore-client keyspace move {} {} {}'", keyspace.name,
+                         node, old.node_name);
+  }
   return fmt::format("choose another node with 'kvstore-client keyspace move {} {}'", keyspace.name,
                      node);
 }
@@ -71,14 +80,20 @@ void Survey::add(raft::NodeId node, const std::string& response) {
     };
     raft::NodeId id;
     std::from_chars(key.data(), key.data() + key.size(), id.value);
-    replicas_[id] = {
-        replica["state"],
-        number("term"),
-        replica["leads"] == true,
-        {number("keys"), number("bytes"), number("applied_index"), number("received_bytes"),
-         replica["auth"], number("backup_time_ms"), number("copy_bytes")},
-        replica["problem"],
-        replica["lacks_space"] == true};
+    replicas_[id] = {replica["state"],
+                     number("term"),
+                     replica["leads"] == true,
+                     {number("keys"),
+                      number("bytes"),
+                      number("applied_index"),
+                      number("received_bytes"),
+                      replica["auth"],
+                      number("backup_time_ms"),
+                      number("copy_bytes"),
+                      {{number("last_term")}, {number("last_index")}},
+                      replica["is_primary"] != false},
+                     replica["problem"],
+                     replica["lacks_space"] == true};
     for (const nlohmann::json& voter : replica["voters"]) {
       if (voter.is_string()) replicas_[id].voters.insert(voter.get<std::string>());
     }
@@ -126,16 +141,31 @@ std::string Survey::state_of(const ReplicaInfo& replica, const Membership& membe
   return found == replicas_.end() ? "joining" : found->second.state;
 }
 
+const ReplicaProgress* Survey::progress_of(raft::NodeId replica) const {
+  const auto found = replicas_.find(replica);
+  return found == replicas_.end() ? nullptr : &found->second.progress;
+}
+
+const ReplicaInfo* Survey::find_silent(const Keyspace& keyspace, const Membership& members) const {
+  for (const ReplicaInfo& replica : keyspace.replicas) {
+    // A node runs only its oldest replica of a keyspace, so the others are empty.
+    const bool is_known = std::ranges::any_of(keyspace.replicas, [&](const ReplicaInfo& r) {
+      return r.node == replica.node && r.id <= replica.id && replicas_.contains(r.id) &&
+             state_of(r, members) != "lost";
+    });
+    if (!is_known && state_of(replica, members) != "lost") return &replica;
+  }
+  return nullptr;
+}
+
 bool Survey::has_lost_quorum(const Keyspace& keyspace, const Membership& members) const {
-  if (has_leader(keyspace)) return false;
+  if (has_leader(keyspace) || find_silent(keyspace, members) != nullptr) return false;
   std::set<std::string> lost;  // a node never has two voters
   size_t voters = 0;
   for (const ReplicaInfo& replica : keyspace.replicas) {
     const std::string state = state_of(replica, members);
     if (state == "lost") {
       lost.insert(replica.node_name);
-    } else if (!replicas_.contains(replica.id)) {
-      return false;
     } else if (state == "voter") {
       ++voters;
     }
@@ -156,10 +186,12 @@ Placement::Findings Survey::findings(const Catalog& catalog, const Membership& m
   found.room_bytes = room_bytes_;
   for (const Keyspace& keyspace : catalog.keyspaces) {
     if (has_lost_quorum(keyspace, members)) found.lost_quorums.insert(keyspace.group);
-    const ReplicaInfo* leader = leader_of(keyspace);
-    if (leader == nullptr) continue;
-    const uint64_t bytes = replicas_.at(leader->id).progress.copy_bytes;
-    found.copy_bytes[keyspace.group] = bytes;
+    uint64_t& bytes = found.copy_bytes[keyspace.group];
+    for (const ReplicaInfo& replica : keyspace.replicas) {
+      if (state_of(replica, members) != "voter") continue;
+      bytes = std::max(bytes, progress_of(replica.id)->copy_bytes);
+      if (replica.leaving) found.may_stay.insert(replica.id);
+    }
     for (const ReplicaInfo& replica : keyspace.replicas) {
       const auto room = found.room_bytes.find(replica.node);
       if (room != found.room_bytes.end() && !replica.leaving &&
@@ -191,6 +223,10 @@ std::string Survey::problem_of(const Keyspace& keyspace, const Membership& membe
   if (has_lost_quorum(keyspace, members)) return keyspace_lost_quorum(keyspace.name).message();
   if (is_restoring(keyspace)) return fmt::format("'{}' is being restored", keyspace.name);
   const bool serves = has_leader(keyspace);
+  std::set<std::string> voters;  // that respond
+  for (const ReplicaInfo& replica : keyspace.replicas) {
+    if (state_of(replica, members) == "voter") voters.insert(replica.node_name);
+  }
   std::vector<std::string> causes;
   for (const ReplicaInfo& replica : keyspace.replicas) {
     const std::string state = state_of(replica, members);
@@ -199,7 +235,7 @@ std::string Survey::problem_of(const Keyspace& keyspace, const Membership& membe
       causes.push_back(fmt::format(
           "its move waits for {}, which {}, or {}", node,
           state == "joining" ? "lacks the disk space: add some" : "does not respond: start it",
-          withdrawal_advice(keyspace, node)));
+          withdrawal_advice(keyspace, node, voters)));
     } else if (state == "unreachable" && !(serves && replica.leaving)) {
       causes.push_back(
           node + " does not respond: start it, or if its disk is lost, remove it with --force");

@@ -35,6 +35,12 @@ class Survey {
   // Returns true if so many replicas are lost that the others cannot elect a leader.  During a move
   // the voters are unknown, so this is false until all remaining replicas have responded.
   bool has_lost_quorum(const Keyspace& keyspace, const Membership& members) const;
+  // Returns the state that the replica would have if it were not leaving.
+  std::string state_of(const ReplicaInfo& replica, const Membership& members) const;
+  // Returns null if the replica has not reported.
+  const ReplicaProgress* progress_of(raft::NodeId replica) const;
+  // Returns a replica that may have data, but has not reported.  Null if there is none.
+  const ReplicaInfo* find_silent(const Keyspace& keyspace, const Membership& members) const;
   Placement::Findings findings(const Catalog& catalog, const Membership& members) const;
   // These return a keyspace, and the response of keyspace.list, as VERBS.md describes them.
   nlohmann::ordered_json describe(const Keyspace& keyspace, const Membership& members) const;
@@ -52,8 +58,6 @@ class Survey {
     std::set<std::string> voters = {};  // the names of their nodes
   };
 
-  // Returns the state that the replica would have if it were not leaving.
-  std::string state_of(const ReplicaInfo& replica, const Membership& members) const;
   // Returns true if the keyspace has a leader, which waits for this new replica in vain.
   bool blocks_move(const Keyspace& keyspace, const ReplicaInfo& replica,
                    const Membership& members) const;

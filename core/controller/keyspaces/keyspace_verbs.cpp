@@ -11,6 +11,7 @@
 #include "controller/keyspaces/keyspace_settings.hpp"
 #include "node/auth/documents.hpp"
 #include "node/json_bytes.hpp"
+#include "node/requests/level_check.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -103,6 +104,56 @@ void KeyspaceVerbs::remove(ControlPtr control) {
   change(std::move(control), edit, await_members(name, /*creates=*/false));
 }
 
+void KeyspaceVerbs::recover(ControlPtr control) {
+  auth::Arguments arguments(control->json);
+  const RecoveryRequest request{required_text(&arguments, "name"),
+                                arguments.text("from").value_or(""),
+                                arguments.boolean("force").value_or(false)};
+  const bool is_dry_run = arguments.boolean("dry_run").value_or(false);
+  if (request.name == kDefaultKeyspace)
+    arguments.fail("'default' has a leader, and needs no recovery");
+  Status status = arguments.finish();
+  if (status.ok()) status = LevelCheck(ctx_, peers_).check_level(kv::kRecoveryLevel);
+  if (!status.ok()) return control->fail(status);
+  survey(std::move(control), [=, this](ControlPtr call, const Survey& found) {
+    start_recovery(std::move(call), request, is_dry_run, found);
+  });
+}
+
+void KeyspaceVerbs::start_recovery(ControlPtr control, const RecoveryRequest& request,
+                                   bool is_dry_run, const Survey& found) {
+  const auto response = std::make_shared<std::string>();
+  const auto edit = [=, this](Placement* placement) {
+    const Keyspace* current = catalog_->find(request.name);
+    const Keyspace* old = catalog_->predecessor(request.name);
+    if (old != nullptr && found.is_restoring(*current)) {  // the call is repeated
+      const std::string& source = current->find(current->founders.members.front().id)->node_name;
+      *response = describe_recovery(*current, current->staying(), {old->replicas, source}, found);
+      if (request.from.empty() || request.from == source) return Status();
+      return Status(Code::kConflict, "the keyspace is already being recovered from " + source);
+    }
+    const auto survivors = choose_survivors(request, *catalog_, ctx_.membership(), found);
+    if (!survivors) return survivors.status();
+    const Keyspace& keyspace = **placement->find(request.name);
+    const size_t replicas_before = keyspace.staying();
+    placement->set_findings(found.findings(*catalog_, ctx_.membership()));
+    Status status = placement->recover(request.name, ctx_.identity().cluster, survivors->replicas,
+                                       survivors->source);
+    *response = describe_recovery(keyspace, replicas_before, *survivors, found);
+    return status;
+  };
+  if (!is_dry_run) {
+    return change(std::move(control), edit,
+                  [response](ControlPtr call, uint64_t, const std::string&) {
+                    call->finish(Code::kOk, {}, *response);
+                  });
+  }
+  Catalog copy = *catalog_;
+  Placement placement(&copy, hosts());
+  if (Status s = edit(&placement); !s.ok()) return control->fail(s);
+  control->finish(Code::kOk, {}, *response);
+}
+
 void KeyspaceVerbs::move(ControlPtr control) {
   auth::Arguments arguments(control->json);
   const std::string name = required_text(&arguments, "name");
@@ -145,7 +196,9 @@ void KeyspaceVerbs::drop_removed(ControlPtr control) {
   const nlohmann::json removed = json.is_object() ? json["replicas"] : nullptr;
   const auto drop = [removed](Placement* placement) {
     for (const nlohmann::json& id : removed) {
-      if (id.is_number_unsigned()) placement->drop({id.get<uint64_t>()});
+      if (!id.is_number_unsigned()) continue;
+      placement->drop({id.get<uint64_t>()});
+      placement->renew({id.get<uint64_t>()});
     }
     return Status();
   };
@@ -187,11 +240,13 @@ void KeyspaceVerbs::survey(ControlPtr control,
 void KeyspaceVerbs::plan_moves(ControlPtr control, const Status& arguments, const Edit& plan) {
   if (!arguments.ok()) return control->fail(arguments);
   survey(std::move(control), [this, plan](ControlPtr call, const Survey& found) {
-    const auto edit =
-        [plan, findings = found.findings(*catalog_, ctx_.membership())](Placement* placement) {
-          placement->set_findings(findings);
-          return plan(placement);
-        };
+    Placement::Findings findings = found.findings(*catalog_, ctx_.membership());
+    // An older leader would not build a replica again whose move was cancelled too late.
+    if (ctx_.applied().feature_level < kv::kRecoveryLevel) findings.may_stay.clear();
+    const auto edit = [=](Placement* placement) {
+      placement->set_findings(findings);
+      return plan(placement);
+    };
     change(std::move(call), edit, respond_with_moves);
   });
 }

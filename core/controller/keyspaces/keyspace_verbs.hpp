@@ -9,6 +9,7 @@
 #include "controller/keyspaces/keyspace_survey.hpp"
 #include "controller/keyspaces/local_replicas.hpp"
 #include "controller/keyspaces/placement.hpp"
+#include "controller/keyspaces/recovery_plan.hpp"
 #include "node/context.hpp"
 #include "node/members/peer_directory.hpp"
 #include "node/requests/leader_check.hpp"
@@ -34,6 +35,7 @@ class KeyspaceVerbs {
   void create(ControlPtr control);
   void update(ControlPtr control);
   void remove(ControlPtr control);
+  void recover(ControlPtr control);
   void move(ControlPtr control);
   void rebalance(ControlPtr control);
   void list(ControlPtr control);
@@ -65,6 +67,8 @@ class KeyspaceVerbs {
   void propose(ControlPtr control, const Edit& edit, const Changed& changed);
   // Takes a survey first, so that it starts no move that can never end.
   void plan_moves(ControlPtr control, const Status& arguments, const Edit& plan);
+  void start_recovery(ControlPtr control, const RecoveryRequest& request, bool is_dry_run,
+                      const Survey& found);
   Changed await_members(const std::string& name, bool creates);
   void check(const Wait& wait);
   void survey(ControlPtr control, std::function<void(ControlPtr, const Survey&)> respond);

@@ -47,6 +47,10 @@ std::vector<uint64_t> LocalReplicas::removed() const {
     const std::optional<NodeView>& view = local.view;
     const Keyspace* keyspace = catalog_->keyspace_of(id);
     if (keyspace == nullptr || !view || view->role != raft::Role::kLeader) continue;
+    // The survivors of a recovery stay until the data is on a second disk again.
+    const Keyspace* old = catalog_->predecessor(keyspace->name);
+    if (old != nullptr && view->voters.size() >= std::min<size_t>(2, keyspace->staying()))
+      ids.push_back(old->replicas.front().id.value);
     // A view has only committed changes of the membership.
     for (const ReplicaInfo& replica : keyspace->replicas) {
       if (view->membership.is_removed(replica.id)) ids.push_back(replica.id.value);
@@ -71,6 +75,9 @@ void LocalReplicas::describe(ControlPtr control, uint64_t token) const {
         {"auth", progress.auth},
         {"backup_time_ms", progress.backup_time_ms},
         {"copy_bytes", progress.copy_bytes},
+        {"last_term", progress.last.term.value},
+        {"last_index", progress.last.index.value},
+        {"is_primary", progress.is_primary},
         {"lacks_space", lacks_space},
         {"voters", view ? view->voters : std::vector<std::string>()},
         {"problem", problem}};

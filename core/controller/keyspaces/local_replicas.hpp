@@ -16,7 +16,7 @@ namespace kvstore::node {
 
 // Asks any member for the version of its catalog and the states of its replicas.
 inline constexpr const char* kLocalReplicasVerb = "keyspace.local";
-// Tells the leader that a group has removed a leaving replica.
+// Tells the leader that a group has removed a replica, or no longer needs its predecessor.
 inline constexpr const char* kReplicaRemovedVerb = "keyspace.removed";
 
 // Returns true if the replica with this view has joined its group, and may therefore get requests.
@@ -33,6 +33,8 @@ struct ReplicaProgress {
   std::string auth = "off";
   uint64_t backup_time_ms = 0;  // see Context
   uint64_t copy_bytes = 0;      // a low estimate of the disk space that a copy needs
+  raft::LogId last = {};        // of its log
+  bool is_primary = true;       // not a standby, and not fenced
   bool operator==(const ReplicaProgress&) const = default;
 };
 

@@ -75,17 +75,57 @@ Status Placement::create(Keyspace keyspace, const wire::ClusterId& cluster, uint
       return bad_request(fmt::format("'nodes' lists '{}' twice", (*host)->name));
     if (Status s = add_replica(&keyspace, **host, i); !s.ok()) return s;
   }
-  std::vector<MemberInfo> founders;
-  for (const ReplicaInfo& replica : keyspace.replicas) {
-    if (!keyspace.is_restored || replica.node_name == backup_node)
-      founders.push_back(replica.member());
-  }
-  KVS_ASSERT(!founders.empty() && keyspace.staying() == replicas);
-  keyspace.founders = Membership::bootstrap(founders);
-  keyspace.group = catalog_.next_group++;
-  keyspace.cluster = derive_cluster_id(cluster, keyspace.group);
+  KVS_ASSERT(keyspace.staying() == replicas);
+  found_group(&keyspace, cluster, backup_node);
   const auto at = std::ranges::lower_bound(catalog_.keyspaces, keyspace.name, {}, &Keyspace::name);
   catalog_.keyspaces.insert(at, std::move(keyspace));
+  return Status();
+}
+
+// If `only_node` is empty, all replicas are founders.
+void Placement::found_group(Keyspace* keyspace, const wire::ClusterId& cluster,
+                            const std::string& only_node) {
+  std::vector<MemberInfo> founders;
+  for (const ReplicaInfo& replica : keyspace->replicas) {
+    if (only_node.empty() || replica.node_name == only_node) founders.push_back(replica.member());
+  }
+  KVS_ASSERT(!founders.empty());
+  keyspace->founders = Membership::bootstrap(founders);
+  keyspace->group = catalog_.next_group++;
+  keyspace->cluster = derive_cluster_id(cluster, keyspace->group);
+}
+
+Status Placement::recover(const std::string& name, const wire::ClusterId& cluster,
+                          std::vector<ReplicaInfo> survivors, const std::string& source) {
+  const Result<Keyspace*> found = find(name);
+  if (!found) return found.status();
+  Keyspace& keyspace = **found;
+  const Result<const Host*> founder = named_host(source);
+  if (!founder) return founder.status();
+  const Keyspace* owner = catalog_.owner_of(survivors[0].id);
+  KVS_ASSERT(owner != nullptr && owner->name == name);
+  Keyspace old = *owner;
+  for (ReplicaInfo& survivor : survivors) survivor.leaving = false;
+  old.replicas = std::move(survivors);
+  std::erase_if(catalog_.predecessors, [&](const Keyspace& k) { return k.name == name; });
+  catalog_.predecessors.push_back(std::move(old));
+
+  const size_t count = keyspace.staying();
+  const std::vector<ReplicaInfo> before = std::exchange(keyspace.replicas, {});
+  if (Status s = add_replica(&keyspace, **founder, 0); !s.ok()) return s;
+  // Clients know the old nodes, so these come first.  Too few nodes must not prevent a recovery.
+  const auto add = [&](const Host* host) {
+    return host != nullptr && keyspace.staying() < count && is_usable(*host) &&
+           !has_replica_on(keyspace, host->name) &&
+           add_replica(&keyspace, *host, keyspace.staying()).ok();
+  };
+  for (const ReplicaInfo& replica : before) {
+    if (const auto host = named_host(replica.node_name); host && !replica.leaving) add(*host);
+  }
+  while (add(emptiest_host(keyspace))) {
+  }
+  keyspace.is_restored = true;
+  found_group(&keyspace, cluster, source);
   return Status();
 }
 
@@ -132,6 +172,7 @@ Status Placement::resize(const std::string& name, uint64_t replicas) {
 Status Placement::remove(const std::string& name) {
   if (name == kDefaultKeyspace) return bad_request("the keyspace 'default' cannot be deleted");
   const auto has_name = [&](const Keyspace& keyspace) { return keyspace.name == name; };
+  std::erase_if(catalog_.predecessors, has_name);
   return std::erase_if(catalog_.keyspaces, has_name) != 0 ? Status() : keyspace_not_found(name);
 }
 
@@ -206,6 +247,16 @@ void Placement::drop(raft::NodeId replica) {
   for (Keyspace& keyspace : catalog_.keyspaces) {
     std::erase_if(keyspace.replicas,
                   [&](const ReplicaInfo& r) { return r.id == replica && r.leaving; });
+  }
+  std::erase_if(catalog_.predecessors,
+                [&](const Keyspace& old) { return old.find(replica) != nullptr; });
+}
+
+void Placement::renew(raft::NodeId replica) {
+  for (Keyspace& keyspace : catalog_.keyspaces) {
+    for (ReplicaInfo& listed : keyspace.replicas) {
+      if (listed.id == replica && !listed.leaving) listed.id = {catalog_.next_replica++};
+    }
   }
 }
 
@@ -294,6 +345,7 @@ Status Placement::move_replica(Keyspace* keyspace, const ReplicaInfo& old, const
     return {Code::kConflict,
             fmt::format("'{}' already has a replica of '{}'", to.name, keyspace->name)};
   }
+  if (to.name != old.node_name && cancel_move(keyspace, old, to)) return Status();
   if (has_replica_on(*keyspace, to.name) && keyspace->staying() < Keyspace::kReplicasToRebuildMin) {
     return {Code::kConflict,
             fmt::format("'{}' has fewer than {} replicas, so the one on '{}' cannot be built again "
@@ -311,6 +363,19 @@ Status Placement::move_replica(Keyspace* keyspace, const ReplicaInfo& old, const
   keyspace->replicas[position + 1].leaving = true;
   moves_.push_back(std::move(move));
   return Status();
+}
+
+// Returns false unless `origin` has a replica that may stay.  That takes the place of `target`.
+bool Placement::cancel_move(Keyspace* keyspace, const ReplicaInfo& target, const Host& origin) {
+  const auto kept = std::ranges::find_if(keyspace->replicas, [&](const ReplicaInfo& r) {
+    return r.node == origin.id && r.leaving && found_.may_stay.contains(r.id);
+  });
+  if (kept == keyspace->replicas.end()) return false;
+  moves_.push_back({keyspace->name, target.node_name, origin.name});
+  const auto unwanted = std::ranges::find(keyspace->replicas, target.id, &ReplicaInfo::id);
+  std::swap(kept->leaving, unwanted->leaving);
+  std::iter_swap(kept, unwanted);
+  return true;
 }
 
 // Makes the move that closes the largest gap.  Returns false if none is left.

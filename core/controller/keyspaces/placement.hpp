@@ -34,6 +34,7 @@ class Placement {
   // What the members have reported.  Whatever is unknown restricts nothing.
   struct Findings {
     std::set<raft::NodeId> lost_replicas;         // whose files are gone
+    std::set<raft::NodeId> may_stay;              // leaving replicas whose move can be cancelled
     std::set<uint64_t> lost_quorums;              // groups that cannot carry out a move
     std::map<uint64_t, uint64_t> copy_bytes;      // by group
     std::map<raft::NodeId, uint64_t> room_bytes;  // by node, after the moves in progress
@@ -46,10 +47,15 @@ class Placement {
   // The backup of a restored keyspace must be on `backup_node`, which gets a replica in any case.
   Status create(Keyspace keyspace, const wire::ClusterId& cluster, uint64_t replicas,
                 std::vector<std::string> nodes, const std::string& backup_node = "");
+  // Replaces the group of a keyspace with a new one, whose founder copies the survivor on `source`.
+  // The survivors must all belong to the keyspace, or all to its predecessor.
+  Status recover(const std::string& name, const wire::ClusterId& cluster,
+                 std::vector<ReplicaInfo> survivors, const std::string& source);
   // Adds replicas, or lets some leave: first the lost ones, then those on the fullest nodes.
   Status resize(const std::string& name, uint64_t replicas);
   Status remove(const std::string& name);
   // If `to` is empty, chooses the node.  If it equals `from`, the replica is built again.
+  // If it has a leaving replica that may stay, this cancels that move.
   Status move(const std::string& name, const std::string& from, const std::string& to);
   // Moves every replica of the node, as move() does.  It need not be a member any more.
   // In a keyspace that has lost its quorum, it skips a lost replica.  A surviving one still gets
@@ -61,8 +67,12 @@ class Placement {
   // Moves replicas until the numbers on the usable nodes differ by at most one.  Then spreads
   // the preferred leaders.
   void rebalance();
-  // Forgets a leaving replica that its group has removed.  Ignores any other id.
+  // Forgets a leaving replica that its group has removed, or the predecessor that has the replica.
+  // Ignores any other id.
   void drop(raft::NodeId replica);
+  // Builds a replica again that its group had removed before it learned that the move was
+  // cancelled.
+  void renew(raft::NodeId replica);
 
   // Returns the keyspace for a change of its settings.
   Result<Keyspace*> find(const std::string& name);
@@ -80,8 +90,11 @@ class Placement {
   bool is_usable(const Host& host) const;
   const Host* emptiest_host(const Keyspace& keyspace) const;
   Status add_replica(Keyspace* keyspace, const Host& host, size_t position);
+  void found_group(Keyspace* keyspace, const wire::ClusterId& cluster,
+                   const std::string& only_node);
   Status move_to(Keyspace* keyspace, const ReplicaInfo& old, const std::string& to);
   Status move_replica(Keyspace* keyspace, const ReplicaInfo& old, const Host& to);
+  bool cancel_move(Keyspace* keyspace, const ReplicaInfo& target, const Host& origin);
   bool even_out_replicas();
   bool even_out_leader(Keyspace* keyspace);
   size_t load(raft::NodeId node) const;

@@ -13,6 +13,7 @@ Status Hosting::update(const CatalogPtr& catalog) {
   // Save first: a restart with an older catalog would miss the files of a deleted replica.
   if (catalog->version > record_.catalog->version) note(save({catalog, record_.newest_created}));
   note(destroy_dropped());
+  stop_predecessors();
   note(create_new());
   for (const Keyspace& keyspace : record_.catalog->keyspaces) note(start_oldest(keyspace));
   return first;
@@ -34,6 +35,14 @@ Status Hosting::destroy_dropped() {
     on_disk_.erase(id);
   }
   return Status();
+}
+
+void Hosting::stop_predecessors() {
+  for (const Keyspace& old : record_.catalog->predecessors) {
+    for (const ReplicaInfo& replica : old.replicas) {
+      if (running_.erase(replica.id) != 0) port_->stop(replica.id);
+    }
+  }
 }
 
 Status Hosting::create_new() {

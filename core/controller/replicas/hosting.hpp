@@ -30,6 +30,8 @@ class HostingPort {
   // CANCELLED if the restore is put off.
   virtual Status create(const Keyspace& keyspace, raft::NodeId replica) = 0;
   virtual Status start(const CatalogPtr& catalog, raft::NodeId replica) = 0;
+  // Stops a replica of a predecessor, and keeps its files.
+  virtual void stop(raft::NodeId replica) = 0;
   // Stops the replica if it runs, and deletes its files.  The deletion may finish later.
   virtual Status destroy(raft::NodeId replica) = 0;
   // The files of the replica are gone.  It must be moved or built again.
@@ -52,6 +54,7 @@ class Hosting {
  private:
   Status save(const HostingRecord& record);
   Status destroy_dropped();
+  void stop_predecessors();
   Status create_new();
   Status start_oldest(const Keyspace& keyspace);
 

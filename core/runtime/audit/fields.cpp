@@ -26,7 +26,7 @@ constexpr const char* kNodeArguments[] = {"from", "to", "old", "new"};
 constexpr const char* kListArguments[] = {"roles", "access", "capabilities", "nodes"};
 constexpr const char* kNumberArguments[] = {"id",     "ttl_ms",    "revision", "keys_max",
                                             "force",  "bytes_max", "learner",  "existing",
-                                            "exists", "replicas"};
+                                            "exists", "replicas",  "dry_run"};
 constexpr const char* kKeyArguments[] = {"key", "prefix", "start", "end"};
 constexpr const char* kResultNumbers[] = {"id", "created", "deleted", "rules_revision",
                                           "feature_level"};

@@ -82,15 +82,18 @@ Status Conversion::find_replicas() {
   if (!files) return files.status();
   has_journal_ = files->has_journal;
   replicas_.emplace(raft::kNoNode, home_);
-  for (const Keyspace& keyspace : files->record.catalog->keyspaces) {
+  const Catalog& catalog = *files->record.catalog;
+  std::vector<Keyspace> groups = catalog.keyspaces;
+  groups.insert(groups.end(), catalog.predecessors.begin(), catalog.predecessors.end());
+  for (const Keyspace& keyspace : groups) {
     for (const ReplicaInfo& replica : keyspace.replicas) {
       if (replica.node != node_->id || replica.id > files->record.newest_created) continue;
       const auto folder = files->folders.find(replica.id);
       // It may come back, and would then need the old plugins and the journal.
       if (folder == files->folders.end()) {
-        return invalid(
-            fmt::format("the replica of '{}' is lost: first build it again, or delete the keyspace",
-                        keyspace.name));
+        return invalid(fmt::format(
+            "the replica of '{}' is lost: first build it again, or recover the keyspace",
+            keyspace.name));
       }
       replicas_.emplace(replica.id, replica_options(home_, keyspace, folder->second));
     }

@@ -34,4 +34,17 @@ Result<std::string> begin_snapshot_file(kv::View* view, const Identity& node, ui
   return encoded;
 }
 
+Status export_snapshot_file(kv::View* view, const Identity& node, uint64_t wall_ms,
+                            const std::function<Status(Bytes)>& sink) {
+  std::optional<wire::SnapshotFrames> frames;
+  Result<std::string> piece = begin_snapshot_file(view, node, wall_ms, &frames);
+  if (!piece) return piece.status();
+  KVS_ASSERT(frames.has_value());
+  for (;; piece->clear()) {
+    const Result<bool> has_more = frames->next(&*piece);
+    Status status = has_more ? sink(*piece) : has_more.status();
+    if (!status.ok() || !*has_more) return status;
+  }
+}
+
 }  // namespace kvstore::node::runtime

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/log_scope.hpp"
+#include "kv/mirror/state.hpp"
 #include "runtime/clock.hpp"
 
 namespace kvstore::node::runtime {
@@ -118,13 +119,16 @@ void HostedReplica::after_round(const Node& node) {
   // The files may have garbage, and the data may be compressed.
   const uint64_t copy_bytes =
       std::min(state_bytes_.load(), applied.stored_bytes + applied.history_bytes);
-  const ReplicaProgress progress{applied.stored_keys,
-                                 applied.stored_bytes,
-                                 applied.index.value,
-                                 replica_.snapshot_bytes_received(),
-                                 auth_mode_of(applied),
-                                 node.backup_time_ms(),
-                                 copy_bytes};
+  const ReplicaProgress progress{
+      applied.stored_keys,
+      applied.stored_bytes,
+      applied.index.value,
+      replica_.snapshot_bytes_received(),
+      auth_mode_of(applied),
+      node.backup_time_ms(),
+      copy_bytes,
+      node.raft().log().last(),
+      !applied.mirror || applied.mirror->role == kv::MirrorRole::kPrimary};
   if (std::exchange(progress_, progress) != progress)
     report_([id = id_, progress](LocalReplicas& to) { to.on_progress(id, progress); });
   if (!has_view) return;

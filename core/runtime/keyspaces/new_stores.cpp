@@ -38,13 +38,15 @@ kv::auth::Change inherit_access(const kv::auth::Rules& rules, const Keyspace& ke
 }
 
 // Applies what the first entries of a new keyspace do.
-Status adopt_state(const Keyspace& keyspace, uint64_t term, plugin::StateStore* state) {
+Status adopt_state(const Keyspace& keyspace, uint64_t term, bool is_recovery,
+                   plugin::StateStore* state) {
   Result<std::unique_ptr<kv::StateMachine>> opened =
       kv::StateMachine::open(state, kv::kFeatureLevelMax);
   if (!opened) return opened.status();
   kv::StateMachine& machine = **opened;
   std::vector<kv::Command> commands{kv::RaiseLevel{kv::kKeyspacesLevel}, keyspace.quota};
-  if (machine.rules()->mode() < keyspace.auth_mode)
+  const bool keeps_rules = is_recovery && machine.rules()->revision() != 0;
+  if (!keeps_rules && machine.rules()->mode() < keyspace.auth_mode)
     commands.emplace_back(inherit_access(*machine.rules(), keyspace));
   for (const kv::Command& command : commands) {
     const std::string data = kv::encode_command(command);
@@ -56,21 +58,29 @@ Status adopt_state(const Keyspace& keyspace, uint64_t term, plugin::StateStore* 
   return state->sync().status();
 }
 
-Status restore_stores(const Keyspace& keyspace, const StagedBackup& backup, plugin::LogStore* log,
-                      plugin::StateStore* state) {
+Result<RestoreFile> open_backup(const Keyspace& keyspace, const StagedBackup& backup,
+                                const RestoreCheck& may_continue) {
+  if (backup.survivor) return open_restore_source(backup.folder, backup.survivor, may_continue);
   if (::access((backup.folder + '/' + wire::kRestoreFileName).c_str(), R_OK) != 0) {
     return invalid(fmt::format(
         "{} has no backup that the server can read: run a restore command with --as-keyspace {}",
         backup.folder, keyspace.name));
   }
   const Result<std::optional<RestoreFile>> found =
-      find_restore_file(backup.folder, nullptr, /*bootstrap=*/true, backup.key,
-                        [&] { return backup.may_continue(state->disk_bytes_needed()); });
+      find_restore_file(backup.folder, nullptr, /*bootstrap=*/true, backup.key, may_continue);
   if (!found) return found.status();
   if (!found->has_value()) return invalid(backup.folder + " was emptied meanwhile");
-  const RestoreFile& file = **found;
-  Status status = restore_state(file, state, keyspace.founders);
-  if (status.ok()) status = adopt_state(keyspace, file.header.last.term.value, state);
+  return **found;
+}
+
+Status restore_stores(const Keyspace& keyspace, const StagedBackup& backup, plugin::LogStore* log,
+                      plugin::StateStore* state) {
+  const Result<RestoreFile> file = open_backup(
+      keyspace, backup, [&] { return backup.may_continue(state->disk_bytes_needed()); });
+  if (!file) return file.status();
+  Status status = restore_state(*file, state, keyspace.founders);
+  if (status.ok())
+    status = adopt_state(keyspace, file->header.last.term.value, backup.survivor != nullptr, state);
   return status.ok() ? restore_log(state, log) : status;
 }
 

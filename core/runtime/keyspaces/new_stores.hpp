@@ -8,6 +8,7 @@
 #include "controller/keyspaces/catalog.hpp"
 #include "runtime/data_dir/keyring_file.hpp"
 #include "runtime/options.hpp"
+#include "runtime/replica/restore_file.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -18,6 +19,7 @@ struct StagedBackup {
   // Is called often, with the disk space that the new state still needs for its writes.  An error
   // ends the restore: CANCELLED until the next start, and any other for good.
   std::function<Status(uint64_t needed_bytes)> may_continue;
+  SnapshotSource survivor = nullptr;  // in a recovery, where `folder` is that of the old replica
 };
 
 // See HostingPort::create().  `options` are those of the replica.

@@ -10,6 +10,7 @@
 #include "plugin/slice.hpp"
 #include "runtime/clock.hpp"
 #include "runtime/data_dir/holdings_file.hpp"
+#include "runtime/keyspaces/survivor.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
@@ -50,7 +51,7 @@ Status not_hosted(const Keyspace& keyspace, const std::string& self) {
 
 // Returns null if the replica's folder is only the remains of a deletion or a creation.
 const Keyspace* recorded_keyspace(const HostingRecord& record, raft::NodeId replica) {
-  return replica <= record.newest_created ? record.catalog->keyspace_of(replica) : nullptr;
+  return replica <= record.newest_created ? record.catalog->owner_of(replica) : nullptr;
 }
 
 }  // namespace
@@ -76,6 +77,7 @@ Status ReplicaSet::claim(const ProcessOptions& options, const IdentityFile& node
       read_replica_files(options_.data_dir, node.id, keys_->keyring(), node.has_hosted);
   if (!files) return files.status();
   node_ = node.id;
+  keeps_catalog_ = salvages && prefer_survivors(&*files);
   has_journal_ = files->has_journal;
   const Status journal = has_journal_ ? SharedLog::check(options_) : Status();
   lacks_journal_ = salvages && journal.code() == Code::kNotFound;
@@ -254,7 +256,7 @@ void ReplicaSet::on_topology(const TopologyPtr& topology) {
   std::lock_guard lock(mutex_);
   topology_ = topology;
   for (const auto& [id, replica] : running_) replica->on_topology(topology);
-  if (topology->catalog->version <= catalog_->version) return;
+  if (keeps_catalog_ || topology->catalog->version <= catalog_->version) return;
   catalog_ = topology->catalog;
   has_work_ = true;
   wake_.notify_one();

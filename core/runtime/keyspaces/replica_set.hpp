@@ -82,6 +82,7 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   Status save(const HostingRecord& record) override;
   Status create(const Keyspace& keyspace, raft::NodeId replica) override;
   Status start(const CatalogPtr& catalog, raft::NodeId replica) override;
+  void stop(raft::NodeId replica) override;
   Status destroy(raft::NodeId replica) override;
   void on_lost(const Keyspace& keyspace, raft::NodeId replica) override;
 
@@ -94,6 +95,8 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   bool close_unused(bool waits);
   Status make_room();
   Status may_restore(raft::NodeId replica, const std::string& backup, uint64_t needed_bytes) const;
+  Status recover(const Keyspace& keyspace, raft::NodeId replica, const Keyspace& predecessor);
+  Replica::Process shared_process();
   Status open_shared_log();
   void drop_deleted_writes();
   ReplicaOptions options_for(const Keyspace& keyspace, raft::NodeId replica);
@@ -117,10 +120,13 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   std::optional<Hosting> hosting_;
   bool has_journal_ = false;               // as in the file `keyspaces`
   std::unique_ptr<SharedLog> shared_log_;  // null: each replica syncs its own log
-  std::set<raft::NodeId> doomed_;  // their files are deleted when their last handle is closed
+  std::set<raft::NodeId>
+      closing_;  // stopped, but their stores are open until their last handle closes
+  std::set<raft::NodeId> doomed_;  // those of them whose files are then deleted
   std::string used_backup_;        // is deleted once the replica is recorded
   std::map<raft::NodeId, std::string> failed_restores_;  // with their causes
   bool salvages_ = false;
+  bool keeps_catalog_ = false;  // see prefer_survivors()
   bool lacks_journal_ = false;  // which only a salvage tolerates
   std::string last_problem_;    // as logged
   bool lacks_room_ = false;     // in this pass of follow_catalog()

@@ -9,6 +9,7 @@
 #include "base/log.hpp"
 #include "runtime/keyspaces/new_stores.hpp"
 #include "runtime/keyspaces/replica_set.hpp"
+#include "runtime/keyspaces/survivor.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
@@ -82,6 +83,7 @@ bool ReplicaSet::close_unused(bool waits) {
     }
     const raft::NodeId id = replica->id();
     replica.reset();
+    closing_.erase(id);
     if (doomed_.erase(id) == 0) continue;
     if (Status s = destroy(id); !s.ok())
       KVS_LOG(kWarn, "keyspace", "{}; the next start tries again", s.message());
@@ -93,13 +95,14 @@ bool ReplicaSet::close_unused(bool waits) {
 // KVS_STORAGE_INSTANCES_MAX.
 Status ReplicaSet::make_room() {
   close_unused(/*waits=*/false);
-  if (running().size() + doomed_.size() < Catalog::kNodeReplicasMax) return Status();
+  if (running().size() + closing_.size() < Catalog::kNodeReplicasMax) return Status();
   lacks_room_ = true;
   return {Code::kBusy, "clients still use a deleted replica, whose place this one needs"};
 }
 
 // A restore gives up before it reaches the reserve.  There, the other keyspaces would refuse puts
-// and drop their history, and on a full disk this thread would wait forever.
+// and drop their history, and on a full disk this thread would wait forever.  `backup` is empty in
+// a recovery.
 Status ReplicaSet::may_restore(raft::NodeId replica, const std::string& backup,
                                uint64_t needed_bytes) const {
   {
@@ -108,9 +111,16 @@ Status ReplicaSet::may_restore(raft::NodeId replica, const std::string& backup,
       return {Code::kCancelled, "the restore was interrupted"};
   }
   if (space_.room_bytes() >= kRestoreMarginBytes + needed_bytes) return Status();
-  const Result<uint64_t> free = free_bytes_of(folders_.at(replica));
+  const Result<uint64_t> free = free_bytes_of(options_.data_dir);
   if (!free) return free.status();
   const uint64_t reserve = options_.node.disk_reserve_bytes;
+  if (backup.empty()) {
+    return {
+        Code::kNoSpace,
+        fmt::format(
+            "the copy stopped with {} MiB free, to protect the reserve of {} MiB: add disk space",
+            *free >> 20, reserve >> 20)};
+  }
   return {Code::kNoSpace,
           fmt::format("the backup of {} MiB does not fit: the restore stopped with {} MiB free, to "
                       "protect the reserve of {} MiB. Add disk space, or move {} to another node",
@@ -159,6 +169,9 @@ Status ReplicaSet::create(const Keyspace& keyspace, raft::NodeId replica) {
   Status status = make_room();
   if (status.ok()) status = mark_has_hosted_();
   if (!status.ok()) return in_keyspace(keyspace, status);
+  const Keyspace* predecessor = hosting_->record().catalog->predecessor(keyspace.name);
+  if (predecessor != nullptr && restores(keyspace, replica))
+    return recover(keyspace, replica, *predecessor);
   const std::string staged =
       fmt::format("{}/{}/{}", options_.data_dir, wire::kKeyspaceRestoresName, keyspace.name);
   const std::string backup = restores(keyspace, replica) ? staged : "";
@@ -178,6 +191,44 @@ Status ReplicaSet::create(const Keyspace& keyspace, raft::NodeId replica) {
   return in_keyspace(keyspace, status);
 }
 
+Status ReplicaSet::recover(const Keyspace& keyspace, raft::NodeId replica,
+                           const Keyspace& predecessor) {
+  const ReplicaOptions options = options_for(keyspace, replica);
+  const ReplicaInfo* own = predecessor.staying_on(keyspace.find(replica)->node_name);
+  if (own == nullptr) return corrupt("the catalog of keyspaces lacks the survivor of a recovery");
+  const raft::NodeId source = own->id;
+  if (is_starting_) return {Code::kCancelled, "the node is starting"};
+  if (closing_.contains(source)) {
+    lacks_room_ = true;
+    return in_keyspace(
+        keyspace, {Code::kBusy, "the recovery waits for clients that still use the old replica"});
+  }
+  std::unique_lock lock(mutex_);
+  const Survivor survivor{predecessor, source, options_for(predecessor, source), topology_->self};
+  lock.unlock();
+  const auto may_continue = std::bind_front(&ReplicaSet::may_restore, this, replica, "");
+  const auto copy = [&](const SnapshotSource& state) {
+    return create_stores(options, *keys_, keyspace, replica,
+                         {survivor.options.data_dir, nullptr, may_continue, state});
+  };
+  // The remains of an interrupted copy would take its space.
+  if (Status s = remove_replica_folder(options.data_dir); !s.ok()) return s;
+  Status status = read_survivor(survivor, shared_process(), *keys_,
+                                std::bind_front(may_continue, uint64_t{0}), copy);
+  if (status.ok() || status.code() == Code::kCancelled) return status;
+  failed_restores_[replica] = status.message();
+  const Status removed = remove_replica_folder(options.data_dir);
+  return removed.ok() ? invalid(status.message()) : removed;
+}
+
+Replica::Process ReplicaSet::shared_process() {
+  Replica::Process process = home_->process();
+  process.loop = &loop_;
+  process.log_writer = shared_log_ ? shared_log_->writer() : nullptr;
+  process.peers = &sender_;
+  return process;
+}
+
 Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
   const Keyspace& keyspace = *catalog->keyspace_of(id);
   if (Status s = make_room(); !s.ok()) return in_keyspace(keyspace, s);
@@ -186,10 +237,6 @@ Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
   auto first = std::make_shared<Topology>(*topology_);
   lock.unlock();
   first->catalog = catalog;
-  Replica::Process process = home_->process();
-  process.loop = &loop_;
-  process.log_writer = shared_log_ ? shared_log_->writer() : nullptr;
-  process.peers = &sender_;
   // The last reference may end on any thread, which must not wait for the stores to close.
   const auto hand_back = [this](HostedReplica* unused) {
     std::lock_guard held(mutex_);
@@ -199,7 +246,7 @@ Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
   };
   ReplicaOptions options = options_for(keyspace, id);
   if (options_.add_keyspace_metrics) options_.add_keyspace_metrics(&options);
-  ReplicaPtr replica(new HostedReplica(process, std::move(options), id, first,
+  ReplicaPtr replica(new HostedReplica(shared_process(), std::move(options), id, first,
                                        std::bind_front(&ReplicaSet::report, this)),
                      hand_back);
   if (Status s = replica->start(*keys_, options_.apis, salvages_); !s.ok()) {
@@ -218,14 +265,22 @@ Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
   return Status();
 }
 
-Status ReplicaSet::destroy(raft::NodeId id) {
+void ReplicaSet::stop(raft::NodeId id) {
   std::unique_lock lock(mutex_);
   const ReplicaPtr replica = find(id);
   running_.erase(id);
   lock.unlock();
-  if (replica != nullptr) {
-    replica->retire(
-        {Code::kClosed, "the keyspace was deleted, or its replica on this node was moved"});
+  if (replica == nullptr) return;
+  const bool is_dropped = hosting_->record().catalog->has_dropped(id);
+  replica->retire(
+      {Code::kClosed, is_dropped ? "the keyspace was deleted, or its replica on this node was moved"
+                                 : "the keyspace is being recovered"});
+  closing_.insert(id);
+}
+
+Status ReplicaSet::destroy(raft::NodeId id) {
+  stop(id);
+  if (closing_.contains(id)) {
     doomed_.insert(id);
     return Status();
   }
@@ -239,13 +294,17 @@ Status ReplicaSet::destroy(raft::NodeId id) {
 
 void ReplicaSet::on_lost(const Keyspace& keyspace, raft::NodeId replica) {
   std::string problem =
-      fmt::format("{} is missing: move the replica, also to this node, to build it again",
+      fmt::format("{} is missing: 'kvstore-client cluster-status' names the remedy",
                   replica_folder(options_.data_dir, keyspace, replica));
-  if (const auto failed = failed_restores_.extract(replica)) {
+  const auto failed = failed_restores_.extract(replica);
+  if (restores(keyspace, replica) &&
+      hosting_->record().catalog->predecessor(keyspace.name) != nullptr) {
+    problem = "the recovery has failed, and has kept the surviving replicas" +
+              (failed ? ": " + failed.mapped() : "");
+  } else if (failed) {
     problem = failed.mapped() + "; then delete the keyspace with --force, and create it again";
   } else if (restores(keyspace, replica)) {
-    problem +=
-        "; but if its restore has failed, delete the keyspace with --force, and create it again";
+    problem += "; if its restore has failed, delete the keyspace with --force, and create it again";
   }
   KVS_LOG(kError, "keyspace", "keyspace={} has no replica on this node: {}", keyspace.name,
           problem);

@@ -48,6 +48,10 @@ Status with_path(const std::string& path, const Status& why) {
       fmt::format("{} cannot be restored: {}; {}", path, why.message(), restore_again(path)));
 }
 
+Status with_path(const RestoreFile& file, const Status& why) {
+  return file.source ? why : with_path(file.path, why);
+}
+
 // Passes the plaintext of a file to `sink`, until the file ends or is_done() returns true.
 Status read_plaintext(const std::string& path, const seal::KeyPtr& key, seal::FileReader::Sink sink,
                       FunctionRef<bool()> is_done) {
@@ -82,8 +86,9 @@ Status read_file(const RestoreFile& file, bool whole, wire::SnapshotFileReader* 
     if (Status s = file.may_continue(); !s.ok()) return s;
     return reader->feed(plaintext);
   };
-  const Status read = read_plaintext(file.path, file.key, feed, has_enough);
-  return read.ok() && !has_enough() ? with_path(file.path, reader->finish()) : read;
+  const Status read =
+      file.source ? file.source(feed) : read_plaintext(file.path, file.key, feed, has_enough);
+  return read.ok() && !has_enough() ? with_path(file, reader->finish()) : read;
 }
 
 // Returns the names of all files of a restore.
@@ -249,7 +254,7 @@ struct SavedRecords {
 Status put_lineage(plugin::Restore* restore, const RestoreFile& file, const SavedRecords& saved) {
   if (saved.machine.empty() || migration::is_format1_machine(saved.machine)) return Status();
   Result<kv::MirrorState> state = kv::decode_mirror_state(saved.mirror, saved.lineage);
-  if (!state) return with_path(file.path, state.status());
+  if (!state) return with_path(file, state.status());
   const std::string record = kv::encode_lineages(kv::restored_mirror_state(
       std::move(*state), cluster_id_text(file.header.cluster),
       file.changes ? file.changes->last_revision : file.header.revision, file.revision));
@@ -389,6 +394,24 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
   return std::optional<RestoreFile>(std::move(found));
 }
 
+Result<RestoreFile> open_restore_source(std::string name, SnapshotSource source,
+                                        RestoreCheck may_continue) {
+  wire::SnapshotFileReader reader;
+  Status read = source([&reader](Bytes piece) {
+    Status fed = reader.feed(piece);
+    return fed.ok() && reader.header() != nullptr ? Status(Code::kEnd, "") : fed;
+  });
+  if (read.code() != Code::kEnd) return read.ok() ? corrupt(name + " is empty") : read;
+  RestoreFile file;
+  file.path = std::move(name);
+  file.header = *reader.header();
+  file.fingerprint = reader.fingerprint();
+  file.revision = file.header.revision + wire::kRevisionGap;
+  file.may_continue = std::move(may_continue);
+  file.source = std::move(source);
+  return file;
+}
+
 Status check_restorable(const RestoreFile& file, const plugin::LogStore& log,
                         plugin::StateStore* state) {
   const raft::LogId last = file.header.last;
@@ -431,7 +454,7 @@ Status restore_state(const RestoreFile& file, plugin::StateStore* state,
     if (Status s = file.may_continue(); !s.ok()) return s;
     return put_renewed(to, file, pairs);
   });
-  if (!migrated.ok()) return with_path(file.path, migrated);
+  if (!migrated.ok()) return with_path(file, migrated);
   KVS_LOG(kInfo, "restore", "restored state from {}: index={} revision={} keys={}", file.path,
           at.index, file.header.revision, reader.keys());
   return file.changes ? replay_changes(file, state) : Status();

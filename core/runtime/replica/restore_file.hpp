@@ -44,6 +44,10 @@ inline Status always_continue() {
   return Status();
 }
 
+// Passes a snapshot file to a sink, with the same bytes in each call.  An error of the sink ends
+// it.
+using SnapshotSource = std::function<Status(const std::function<Status(Bytes)>& sink)>;
+
 // A verified snapshot file.
 struct RestoreFile {
   std::string path;
@@ -64,6 +68,7 @@ struct RestoreFile {
   bool drops_users = false;  // omit the access rules; for `backup verify --restore`
   std::optional<raft::Configuration> voters;  // from save_restore_voters()
   RestoreCheck may_continue = always_continue;
+  SnapshotSource source;  // if set, `path` is only a name
 };
 
 // Returns true if there is a file to restore, and save_restore_voters() has not been called.
@@ -89,6 +94,10 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
                                                      const IdentityFile* known, bool bootstrap,
                                                      seal::KeyPtr key = nullptr,
                                                      RestoreCheck may_continue = always_continue);
+
+// Like find_restore_file(), for a snapshot that is not on the disk.
+Result<RestoreFile> open_restore_source(std::string name, SnapshotSource source,
+                                        RestoreCheck may_continue);
 
 // Call before step 2. INVALID if the stores contain data other than from an earlier attempt to
 // restore the same file.

@@ -346,7 +346,7 @@ Task<> serve_watch_session(Call& call) {
     const sdk::Keyspaces& keyspaces = call.context().keyspaces;
     if (keyspaces.group_of(keyspaces.own()) != call.keyspace().group &&
         call.keyspace().group != KeyspaceState::kMissing)
-      throw Status(Code::kNotFound, "the keyspace was deleted");
+      throw Status(Code::kNotFound, "the keyspace was deleted or recovered");
     if (error.status != KVS_E_BUSY) throw;
     throw Status(Code::kUnavailable, error.message);
   }

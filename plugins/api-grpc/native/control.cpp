@@ -34,6 +34,7 @@ constexpr VerbMethod kVerbMethods[] = {
     {"GetKeyspace", "keyspace.get"},
     {"ListKeyspaces", "keyspace.list"},
     {"MoveReplica", "keyspace.move"},
+    {"RecoverKeyspace", "keyspace.recover"},
     {"Rebalance", "keyspace.rebalance"},
     {"DrainNode", "cluster.drain"},
     {"ReplaceNode", "cluster.replace"},

@@ -260,6 +260,9 @@ const VerbRoute kVerbRoutes[] = {
      {.body = {"node_id", "undo"}}},
     {"POST", "/api/v1/cluster/replace", "cluster_replace", "cluster.replace",
      {.body = {"old", "new"}}},
+    // Rare operations count as their nearest relatives in the metrics.
+    {"POST", "/api/v1/cluster/recover-keyspace", "keyspace_create", "keyspace.recover",
+     {.body = {"name", "from", "force", "dry_run"}}},
     {"POST", "/api/v1/cluster/rebalance", "keyspace_rebalance", "keyspace.rebalance"},
 
     {"GET", "/api/v1/mirror", "mirror_status", "mirror.status"},

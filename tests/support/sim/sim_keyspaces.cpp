@@ -139,9 +139,13 @@ Status SimHost::start(const node::CatalogPtr& catalog, raft::NodeId replica) {
   });
 }
 
+void SimHost::stop(raft::NodeId replica) {
+  if (SimNode* running = find(replica)) running->crash(SimNode::Crash::kProcess);
+}
+
 Status SimHost::destroy(raft::NodeId replica) {
   return step([&] {
-    if (SimNode* running = find(replica)) running->crash(SimNode::Crash::kProcess);
+    stop(replica);
     lose(replica);
   });
 }

@@ -50,6 +50,7 @@ class SimHost final : public Guests, private node::HostingPort, private node::Tr
   Status save(const node::HostingRecord& record) override;
   Status create(const node::Keyspace& keyspace, raft::NodeId replica) override;
   Status start(const node::CatalogPtr& catalog, raft::NodeId replica) override;
+  void stop(raft::NodeId replica) override;
   Status destroy(raft::NodeId replica) override;
   void on_lost(const node::Keyspace& keyspace, raft::NodeId replica) override;
 

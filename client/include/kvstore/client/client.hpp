@@ -216,6 +216,9 @@ class Client {
   // If `to` is empty, the cluster chooses a node.  If it is `from`, the replica is built again.
   Result<Moves> move_replica(const std::string& keyspace, const std::string& from,
                              const std::string& to = {});
+  // Starts to recover a keyspace that has lost its quorum.  It gets a new cluster id, and loses its
+  // history and the writes that reached no surviving replica.
+  Result<Recovery> recover_keyspace(const std::string& name, const RecoveryOptions& options = {});
   // Evens out the replicas and the leaders of the nodes.
   Result<Moves> rebalance();
   // Moves all replicas off a node, which then gets no new ones.  `undo` only ends the latter.

@@ -67,4 +67,24 @@ struct Moves {
   std::string json;
 };
 
+struct RecoveryOptions {
+  std::string from{};  // the node whose replica is copied; empty: the one with the most recent log
+  bool force = false;  // accept a standby, an older survivor, or an uncertain loss of the quorum
+  bool dry_run = false;  // only return the plan
+};
+
+// The plan of a recovery.  It goes on in the background, until the keyspace has a leader.
+struct Recovery {
+  struct Survivor {
+    std::string node_id;
+    uint64_t term = 0, index = 0;  // of its last log entry; 0: unknown
+  };
+
+  std::string from;
+  std::vector<Survivor> survivors;
+  std::vector<std::string> nodes;  // of the new replicas
+  uint64_t replicas_before = 0;    // more than `nodes` if the cluster has too few
+  std::string json;
+};
+
 }  // namespace kvstore::client

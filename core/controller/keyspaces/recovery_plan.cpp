@@ -1,0 +1,110 @@
+#include "controller/keyspaces/recovery_plan.hpp"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "node/json_bytes.hpp"
+
+namespace kvstore::node {
+namespace {
+
+Status cannot_recover(const Keyspace& keyspace, const std::string& why) {
+  return {Code::kConflict, fmt::format("'{}' {}", keyspace.name, why)};
+}
+
+// A group that can still elect a leader could acknowledge writes that the copy lacks.
+Status check_group_is_dead(const Keyspace& keyspace, bool force, const Membership& members,
+                           const Survey& survey) {
+  if (survey.has_leader(keyspace))
+    return cannot_recover(keyspace, "has a leader, and needs no recovery");
+  if (const ReplicaInfo* silent = survey.find_silent(keyspace, members)) {
+    if (survey.state_of(*silent, members) != "unreachable")
+      return cannot_recover(keyspace,
+                            fmt::format("is still starting on {}: try again", silent->node_name));
+    return cannot_recover(keyspace, fmt::format("may have newer writes on {0}, which does not "
+                                                "respond: start it, or if its disk is lost, "
+                                                "run 'kvstore-client member remove {0} --force'",
+                                                silent->node_name));
+  }
+  const auto is_lost = [&](const ReplicaInfo& r) { return survey.state_of(r, members) == "lost"; };
+  if (std::ranges::none_of(keyspace.replicas, is_lost))
+    return cannot_recover(keyspace, "has lost no replica: check the logs of its nodes");
+  if (force || survey.has_lost_quorum(keyspace, members)) return Status();
+  return cannot_recover(keyspace, "may still elect a leader: if it does not, force the recovery");
+}
+
+// The log with the highest term, and then index, has every committed entry that any of the others
+// has (Raft thesis, 3.6.1).
+std::pair<uint64_t, uint64_t> log_end_of(const ReplicaInfo& replica, const Survey& survey) {
+  const ReplicaProgress* progress = survey.progress_of(replica.id);
+  const raft::LogId last = progress != nullptr ? progress->last : raft::LogId{};
+  return {last.term.value, last.index.value};
+}
+
+std::vector<ReplicaInfo> rank_survivors(const Keyspace& keyspace, const Survey& survey) {
+  const auto position = [&](const ReplicaInfo& replica) { return log_end_of(replica, survey); };
+  std::vector<ReplicaInfo> survivors;
+  std::ranges::copy_if(keyspace.replicas, std::back_inserter(survivors),
+                       [&](const ReplicaInfo& replica) { return position(replica).second != 0; });
+  std::ranges::stable_sort(survivors, std::greater(), position);
+  return survivors;
+}
+
+}  // namespace
+
+Result<Survivors> choose_survivors(const RecoveryRequest& request, const Catalog& catalog,
+                                   const Membership& members, const Survey& survey) {
+  const Keyspace* keyspace = catalog.find(request.name);
+  if (keyspace == nullptr) return keyspace_not_found(request.name);
+  if (Status s = check_group_is_dead(*keyspace, request.force, members, survey); !s.ok()) return s;
+  std::vector<ReplicaInfo> survivors = rank_survivors(*keyspace, survey);
+  const Keyspace* old = catalog.predecessor(request.name);
+  const bool has_failed_before = old != nullptr && survivors.empty();
+  if (has_failed_before) survivors = old->replicas;
+  std::erase_if(survivors, [&](const ReplicaInfo& r) { return members.find(r.node) == nullptr; });
+  if (survivors.empty()) {
+    return cannot_recover(*keyspace,
+                          "has no replica left: delete it, and restore a backup as in 'Restoring a "
+                          "keyspace' in docs/disaster-recovery.md");
+  }
+  const auto chosen = request.from.empty()
+                          ? survivors.begin()
+                          : std::ranges::find(survivors, request.from, &ReplicaInfo::node_name);
+  if (chosen == survivors.end())
+    return cannot_recover(*keyspace, fmt::format("has no surviving replica on '{}'", request.from));
+  if (request.force || has_failed_before) return Survivors{survivors, chosen->node_name};
+  if (log_end_of(*chosen, survey) < log_end_of(survivors[0], survey)) {
+    return cannot_recover(*keyspace,
+                          fmt::format("has newer writes on {}: to lose them, force the recovery",
+                                      survivors[0].node_name));
+  }
+  if (!survey.progress_of(chosen->id)->is_primary) {
+    return cannot_recover(
+        *keyspace,
+        "is not a primary, but would accept writes after a recovery: delete it and "
+        "mirror it again, or force the recovery if its primary is lost too");
+  }
+  return Survivors{survivors, chosen->node_name};
+}
+
+std::string describe_recovery(const Keyspace& keyspace, size_t replicas_before,
+                              const Survivors& survivors, const Survey& survey) {
+  nlohmann::ordered_json out{
+      {"name", keyspace.name}, {"from", survivors.source}, {"replicas_before", replicas_before}};
+  for (const ReplicaInfo& replica : keyspace.replicas) out["nodes"].push_back(replica.node_name);
+  for (const ReplicaInfo& replica : survivors.replicas) {
+    nlohmann::ordered_json survivor{{"node_id", replica.node_name}};
+    if (const ReplicaProgress* progress = survey.progress_of(replica.id)) {
+      survivor["term"] = progress->last.term.value;
+      survivor["index"] = progress->last.index.value;
+    }
+    out["survivors"].push_back(std::move(survivor));
+  }
+  return text_of(out);
+}
+
+}  // namespace kvstore::node

@@ -1,0 +1,132 @@
+"""Goal: `keyspace recover` keeps every write that reached a survivor, and harms nothing if it fails.
+
+Method: real servers lose the folders of their replicas.
+"""
+import json
+import os
+import shutil
+from pathlib import Path
+
+from backup.agent import with_small_disks
+from harness import MIB, Cluster, equal, wait_for
+from spaces import (add_host, await_agreement, client, create, encrypted_node, folders, nodes_of, ok, refusal,
+                    request, turn_auth_on)
+
+RECOVER = "/cluster/recover-keyspace"
+VALUE = os.urandom(MIB // 2)
+
+
+def lose_replicas(*nodes):
+    for node in nodes:
+        node.kill()
+    for node in nodes:
+        shutil.rmtree(node.data_dir / "replicas")
+        node.start()
+
+
+def await_loss(node):
+    wait_for("the loss", lambda: request(node, "GET", "/keyspaces/events")[2].get("quorum_lost"))
+
+
+def fill(node, count):
+    for number in range(count):
+        ok(node, "PUT", f"/keyspaces/events/kv/{number}", VALUE)
+
+
+def test_the_most_recent_survivor_is_chosen():
+    with Cluster() as cluster:
+        first = cluster[0]
+        leader, victim, behind = (add_host(cluster) for _ in range(3))
+        create(first, "events", nodes=[leader.name, victim.name, behind.name, first.name], keys_max=99)
+        before = ok(first, "GET", "/keyspaces/events")
+        equal(refusal(first, "POST", RECOVER, {"name": "events", "force": True})[0], 409)
+        behind.kill()
+        revision = ok(leader, "PUT", "/keyspaces/events/kv/k", "acknowledged")["revision"]
+        lose_replicas(leader, victim)
+        wait_for("the refusal", lambda: "newer writes on node4" in client(
+            first, "keyspace", "recover", "events", "--force", code=5))
+        behind.restart()
+        await_loss(first)
+        plan = client(first, "keyspace", "recover", "events", "--dry-run", "--format=json", "--protocol=grpc",
+                      port=first.grpc_port)
+        equal([one["node_id"] for one in json.loads(plan)["survivors"]], [first.name, behind.name])
+        assert "newer writes on node1" in client(first, "keyspace", "recover", "events", "--from", behind.name, code=5)
+        equal(ok(first, "GET", "/keyspaces/events")["cluster_id"], before["cluster_id"])
+
+        assert "recovered with 1 key" in client(first, "keyspace", "recover", "events")
+        equal(client(behind, "--keyspace=events", "get", "k"), "acknowledged\n")
+        assert ok(first, "PUT", "/keyspaces/events/kv/new", "v")["revision"] > revision + 1_000_000
+        after = ok(first, "GET", "/keyspaces/events")
+        equal((after["keys_max"], len(after["replicas"])), (99, 4))
+        assert after["cluster_id"] != before["cluster_id"]
+        await_agreement(first, "events")
+        wait_for("the old files to go", lambda: all(folders(node) == ["events"] for node in cluster.nodes))
+
+
+def test_a_killed_recovery_goes_on_with_users_and_encryption():
+    with encrypted_node(3) as cluster:
+        first, survivor, victim = cluster.nodes
+        turn_auth_on(cluster)
+        create(first, "events", nodes=[victim.name, survivor.name])
+        ok(victim, "PUT", "/keyspaces/events/auth/roles/reader", {})
+        fill(victim, 100)
+        lose_replicas(victim)
+        await_loss(first)
+        ok(first, "POST", RECOVER, {"name": "events"})
+        for _ in range(3):
+            survivor.kill()
+            survivor.start()
+        wait_for("the recovery", lambda: request(first, "GET", "/keyspaces/events")[2].get("status") == "ok", 120)
+        equal(ok(victim, "GET", "/keyspaces/events/kv/99?raw"), VALUE)
+        ok(victim, "GET", "/keyspaces/events/auth/roles/reader")
+        cluster.use(authorization=None)
+        equal(refusal(victim, "GET", "/keyspaces/events/kv/99")[0], 401)
+
+
+def test_a_damaged_survivor_leaves_the_others():
+    with Cluster() as cluster:
+        first = cluster[0]
+        other, *victims = (add_host(cluster) for _ in range(3))
+        create(first, "events", nodes=[node.name for node in cluster.nodes])
+        fill(first, 4)
+        await_agreement(first, "events")
+        lose_replicas(*victims)
+        await_loss(first)
+        for marker in first.data_dir.glob("replicas/*/state/**/CURRENT"):
+            marker.write_text("damaged")
+        said = client(first, "keyspace", "recover", "events", "--from", first.name, "--force", code=5)
+        assert "has kept the surviving replicas" in said, said
+        other.kill()
+        original, other.data_dir = other.data_dir, shutil.copytree(other.data_dir, cluster.dir / "copy")
+        (other.data_dir / "SALVAGE").touch()
+        other.start()
+        wait_for("the salvage", lambda: request(other, "GET", "/keyspaces/events/kv/3?raw&consistency=stale")[2] == VALUE)
+        other.stop()
+        other.data_dir = original
+        other.restart()
+        await_loss(first)
+        assert "with 4 keys" in client(first, "keyspace", "recover", "events", "--from", other.name)
+
+
+def test_a_recovery_needs_disk_space_and_a_survivor():
+    cluster = Cluster()
+    first, command = cluster[0], cluster[0].command
+    first.command = lambda: [*with_small_disks("1g,mode=700", first.data_dir), *command()]
+    with cluster:
+        host = add_host(cluster)
+        create(first, "events", nodes=[first.name, host.name])
+        create(first, "alone", nodes=[host.name])
+        fill(first, 100)
+        host.kill()
+        client(first, "member", "remove", host.name, "--force")
+        await_loss(first)
+        assert "has no replica left" in client(first, "keyspace", "recover", "alone", code=5)
+        filler = Path(f"/proc/{first.process.pid}/root{first.data_dir}/filler")
+        with open(filler, "w") as file:
+            os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(filler).free - 290 * MIB)
+        assert "add disk space" in client(first, "keyspace", "recover", "events", code=5)
+        assert "low disk space" not in first.log()
+        filler.unlink()
+        wait_for("the space", lambda: request(first, "POST", RECOVER, {"name": "events", "dry_run": True})[0] == 200)
+        assert "with 100 keys" in client(first, "keyspace", "recover", "events")
+        equal(nodes_of(first, "events"), [first.name])
