@@ -1,4 +1,7 @@
-// keyspace recover.
+// keyspace recover, member rebuild.
+#include <algorithm>
+#include <thread>
+
 #include <fmt/format.h>
 
 #include "command.hpp"
@@ -7,9 +10,14 @@
 #include "json_out.hpp"
 #include "keyspace_problem.hpp"
 #include "keyspace_waits.hpp"
+#include "progress.hpp"
 
 namespace kvstore::cli {
 namespace {
+
+constexpr std::chrono::milliseconds kMemberPoll = 250ms;
+// The time that a node which has just started gets to reach the leader.
+constexpr int kContactPolls = 40;
 
 int end_dry_run(const Options& options, Io& io, const std::string& plan) {
   return print_result(options, io, sdk::parse_json<Json>(plan), "Dry run: nothing was changed.\n");
@@ -62,6 +70,121 @@ int run_keyspace_recover(const Options& options, client::Client& client, Io& io)
                                   count_text(keyspace->keys.value_or(0), "key")));
 }
 
+// Returns the keyspaces that have a replica in this state on the node.
+client::Result<std::vector<std::string>> keyspaces_on(client::Client& client,
+                                                      const std::string& node, const char* state) {
+  const auto list = client.list_keyspaces();
+  if (!list) return list.error();
+  std::vector<std::string> names;
+  for (const client::Keyspace& keyspace : list->keyspaces) {
+    const auto matches = [&](const auto& r) { return r.node_id == node && r.state == state; };
+    if (std::ranges::any_of(keyspace.replicas, matches)) names.push_back(keyspace.name);
+  }
+  return names;
+}
+
+void print_rebuild(const std::string& node, const client::Rebuild& plan,
+                   const std::vector<std::string>& lost, Io& io) {
+  const auto print = [&](const char* title, const std::vector<std::string>& names) {
+    if (!names.empty())
+      io.out << escape(fmt::format("{}: {}", title, fmt::join(names, ", "))) << '\n';
+  };
+  io.out << escape(plan.replaces ? fmt::format("Plan: replace the {} {} with the empty node at {}. "
+                                               "Its old disk can never rejoin.",
+                                               plan.role, node, plan.address)
+                                 : fmt::format("Plan: keep the {} {}, which works or is joining.",
+                                               plan.role, node))
+         << '\n';
+  print("Keyspaces with a replica to build again", plan.replaces ? plan.keyspaces : lost);
+  print("Keyspaces that have no quorum without it, and can lose writes (needs --force)",
+        plan.without_quorum);
+  io.out.flush();
+}
+
+// Waits until the node has its role in `default`, for as long as it responds.
+std::optional<client::Error> await_member(const Options& options, client::Client& client, Io& io,
+                                          const std::string& role) {
+  Progress progress(io, options.command);
+  std::string problem = "it does not respond";
+  for (int silent = 0; silent < kContactPolls; ++silent, std::this_thread::sleep_for(kMemberPoll)) {
+    const auto status = client.status();
+    if (!status) return status.error();
+    const auto member =
+        std::ranges::find(status->members, options.node_id, &client::Member::node_id);
+    if (member == status->members.end()) continue;
+    if (!member->problem.empty()) problem = member->problem;
+    if (!member->healthy) continue;
+    if (member->role == role && (role == "host" || member->match_index != 0)) return std::nullopt;
+    silent = 0;
+    progress.set_total(member->match_index + member->lag, "entries");
+    progress.update(member->match_index, escape(member->state));
+  }
+  return client::Error{client::ErrorKind::kRefused, "no_contact",
+                       fmt::format("'{}' has not joined yet: {}. Repeat the command when it runs",
+                                   options.node_id, problem)};
+}
+
+// A keyspace that cannot be repaired does not hold up the others.
+std::optional<client::Error> rebuild_replicas(const Options& options, client::Client& client,
+                                              Io& io) {
+  const std::string& node = options.node_id;
+  const auto lost = keyspaces_on(client, node, "lost");
+  if (!lost) return lost.error();
+  std::vector<std::string> problems;
+  int polls = 0;
+  for (const std::string& name : *lost) {
+    auto moved = client.move_replica(name, node, node);
+    // A leader needs a moment to notice that it has lost its quorum.
+    while (!moved && moved.error().code != "quorum_loss" && polls++ < kContactPolls) {
+      std::this_thread::sleep_for(kMemberPoll);
+      moved = client.move_replica(name, node, node);
+    }
+    if (!moved) problems.push_back(moved.error().message);
+  }
+  const auto list = client.list_keyspaces();
+  if (!list) return list.error();
+  for (const client::Keyspace& one : list->keyspaces) {
+    if (std::ranges::count(one.replicas, node, &client::Keyspace::Replica::node_id) == 0) continue;
+    if (const auto error = await_moves(options, client, io, one.name))
+      problems.push_back(error->message);
+  }
+  // A node that responds late hides its losses.
+  for (const char* state : {"unreachable", "lost"}) {
+    const auto left = keyspaces_on(client, node, state);
+    if (!left) return left.error();
+    if (problems.empty() && !left->empty())
+      problems.push_back(
+          fmt::format("its replica of '{}' is {}: repeat the command", left->front(), state));
+  }
+  if (problems.empty()) return std::nullopt;
+  return client::Error{
+      client::ErrorKind::kRefused, "incomplete",
+      fmt::format("'{}' is a member again, but {}", node, fmt::join(problems, "; "))};
+}
+
+int run_member_rebuild(const Options& options, client::Client& client, Io& io) {
+  const auto ask = [&] {
+    return client.rebuild_member(options.node_id, {options.force, options.dry_run});
+  };
+  auto plan = ask();
+  for (int i = 0; !plan && plan.error().code == "no_contact" && i < kContactPolls; ++i) {
+    std::this_thread::sleep_for(kMemberPoll);
+    plan = ask();
+  }
+  if (!plan) return fail(options, io, plan.error());
+  const auto lost = keyspaces_on(client, options.node_id, "lost");
+  if (!lost) return fail(options, io, lost.error());
+  if (options.format == Format::kTable) print_rebuild(options.node_id, *plan, *lost, io);
+  if (options.dry_run) return end_dry_run(options, io, plan->json);
+  auto error = await_member(options, client, io, plan->role);
+  if (!error) error = rebuild_replicas(options, client, io);
+  if (error) return fail(options, io, *error);
+  return print_result(
+      options, io, sdk::parse_json<Json>(plan->json),
+      escape(fmt::format("OK {} is a {} with all its replicas", options.node_id, plan->role)) +
+          '\n');
+}
+
 void add_recovery_options(CLI::App& command, Options& options, const char* force_help) {
   command.add_flag("--dry-run", options.dry_run, "Only show the plan");
   command.add_flag("--force", options.force, force_help);
@@ -85,6 +208,12 @@ void add_recovery_commands(CLI::App& app, Options& options) {
       ->type_name("NODE");
   add_recovery_options(recover, options,
                        "Accept a standby, an older survivor, or an uncertain loss of the quorum");
+
+  CLI::App& rebuild =
+      add_command(*app.get_subcommand("member"), options, "rebuild", run_member_rebuild,
+                  "Refill a node that has lost its disk or some replicas; start it first");
+  rebuild.add_option("NAME", options.node_id, "The node's name")->required()->type_name("");
+  add_recovery_options(rebuild, options, "Needed if a keyspace has no quorum without the old disk");
 }
 
 }  // namespace kvstore::cli

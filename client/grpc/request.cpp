@@ -52,6 +52,7 @@ constexpr Route kRoutes[] = {
     {"DELETE", "/keyspaces/*", "DeleteKeyspace", "name"},
     {"POST", "/cluster/move", "MoveReplica"},
     {"POST", "/cluster/recover-keyspace", "RecoverKeyspace"},
+    {"POST", "/cluster/rebuild", "RebuildNode"},
     {"POST", "/cluster/rebalance", "Rebalance"},
     {"POST", "/cluster/drain", "DrainNode"},
     {"POST", "/cluster/replace", "ReplaceNode"},

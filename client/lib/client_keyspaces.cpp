@@ -170,6 +170,17 @@ Result<Recovery> Client::recover_keyspace(const std::string& name, const Recover
   return out;
 }
 
+Result<Rebuild> Client::rebuild_member(const std::string& name, const RebuildOptions& options) {
+  const auto response =
+      impl_->run_json(write_call("POST", kApi + "/cluster/rebuild"),
+                      {{"node_id", name}, {"force", options.force}, {"dry_run", options.dry_run}});
+  const Result<Json> document = document_with("replaces", response);
+  if (!document) return document.error();
+  return Rebuild{get_string(*document, "address"),      get_string(*document, "role"),
+                 document->at("replaces") == true,      names_in(*document, "keyspaces"),
+                 names_in(*document, "without_quorum"), response->http.body};
+}
+
 Result<Moves> Client::rebalance() {
   return moves_result(impl_->run(write_call("POST", kApi + "/cluster/rebalance")));
 }

@@ -27,6 +27,7 @@ void Controller::add_verbs() {
       // A version without keyspaces has only the verbs above.
       {"cluster.replace", call_part<&Controller::keyspaces_, &KeyspaceVerbs::replace>},
       {"cluster.drain", call_part<&Controller::keyspaces_, &KeyspaceVerbs::drain>},
+      {"cluster.rebuild", call_part<&Controller::rebuild_, &MemberRebuild::rebuild>},
       {"keyspace.create", call_part<&Controller::keyspaces_, &KeyspaceVerbs::create>},
       {"keyspace.update", call_part<&Controller::keyspaces_, &KeyspaceVerbs::update>},
       {"keyspace.delete", call_part<&Controller::keyspaces_, &KeyspaceVerbs::remove>},

@@ -22,6 +22,7 @@
 #include "controller/members/foreign_claim.hpp"
 #include "controller/members/formation.hpp"
 #include "controller/members/member_changes.hpp"
+#include "controller/members/member_rebuild.hpp"
 #include "controller/members/member_search.hpp"
 #include "node/node.hpp"
 
@@ -39,6 +40,8 @@ class Controller final : public Supervisor {
   void on_rejected(const Status& why, raft::NodeId dialed = raft::kNoNode, bool by_peer = true);
   // A handshake arrived for which claims_us() is true.
   void on_foreign_handshake(const wire::Handshake& handshake) { claim_.on_handshake(handshake); }
+  // A node without data sent a handshake, which may have been rejected.
+  void on_empty_node(const wire::Handshake& handshake) { rebuild_.on_empty_node(handshake); }
   // Sets the addresses of this process's front ends, once they are listening.
   void set_api_addresses(std::vector<std::pair<std::string, std::string>> addresses);
   void set_policy(const MembershipPolicy& policy) { options_.membership = policy; }
@@ -111,6 +114,8 @@ class Controller final : public Supervisor {
   AutoMembership automatic_{ctx_, options_.membership, catalog_, group_.manager};
   MemberChanges changes_{ctx_,    catalog_,       group_.peers,    group_.dialer,
                          search_, group_.manager, group_.forwarder};
+  MemberRebuild rebuild_{ctx_,       catalog_,       group_.peers,
+                         keyspaces_, group_.manager, group_.forwarder};
 };
 
 }  // namespace kvstore::node

@@ -57,6 +57,7 @@ inline constexpr Verb kRows[] = {
 {"cluster.moved",       kCluster, kLeader, kMembers,  kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"cluster.replace",     kCluster, kLeader, kMembers,  kChange,   kNormal, kCall, kAdmin,  kNodes},
 {"cluster.drain",       kCluster, kLeader, kMembers,  kChange,   kNormal, kCall, kAdmin,  kCommon},
+{"cluster.rebuild",     kCluster, kLeader, kMembers,  kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"keyspace.create",     kCluster, kLeader, kRoot,     kChange,   kNormal, kCall, kAdmin,  kRestore},
 {"keyspace.update",     kCluster, kLeader, kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"keyspace.delete",     kCluster, kLeader, kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},

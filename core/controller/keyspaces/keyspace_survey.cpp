@@ -237,8 +237,10 @@ std::string Survey::problem_of(const Keyspace& keyspace, const Membership& membe
           state == "joining" ? "lacks the disk space: add some" : "does not respond: start it",
           withdrawal_advice(keyspace, node, voters)));
     } else if (state == "unreachable" && !(serves && replica.leaving)) {
-      causes.push_back(
-          node + " does not respond: start it, or if its disk is lost, remove it with --force");
+      causes.push_back(fmt::format(
+          "{0} does not respond: start it, and if its disk is lost, run 'kvstore-client member "
+          "rebuild {0}'; if it is gone for good, remove it with --force",
+          node));
     } else if (state == "lost" && serves && !replica.leaving) {
       causes.push_back(fmt::format("the replica on {} is lost: {}", node,
                                    replacement_advice(keyspace, node, members)));

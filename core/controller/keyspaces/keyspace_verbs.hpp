@@ -46,6 +46,8 @@ class KeyspaceVerbs {
   // kReplicaRemovedVerb.
   void drop_removed(ControlPtr control);
 
+  // Confirms the leadership and asks the members.  Fails the call instead if that takes too long.
+  void survey(ControlPtr control, std::function<void(ControlPtr, const Survey&)> respond);
   // Repeats the surveys of the requests that wait for the members.
   void tick();
 
@@ -71,7 +73,6 @@ class KeyspaceVerbs {
                       const Survey& found);
   Changed await_members(const std::string& name, bool creates);
   void check(const Wait& wait);
-  void survey(ControlPtr control, std::function<void(ControlPtr, const Survey&)> respond);
   std::vector<Host> hosts() const;
 
   const Context& ctx_;

@@ -60,9 +60,9 @@ Status validate_handshake(const Identity& self, const Membership& membership,
     const MemberInfo* wanted = membership.find(dialed);
     if (wanted != nullptr && wanted->name == remote.name) {
       return {Code::kConflict,
-              fmt::format("'{}' runs on a wiped or copied data directory: remove '{}' and add it "
-                          "again",
-                          remote.name, remote.name)};
+              fmt::format("'{0}' runs on a wiped or copied data directory: start it empty, and run "
+                          "'kvstore-client member rebuild {0}', or remove '{0}' and add it again",
+                          remote.name)};
     }
     return {Code::kConflict,
             fmt::format("a different node ('{}', id {:016x}) responds at the address of id {:016x}",

@@ -171,6 +171,8 @@ Result<kvs_node_id> TransportHost::on_handshake(const kvs_handshake& handshake) 
   if (controller != nullptr && claims_us(identity, *remote)) {
     post([handshake_copy = *remote](Controller& to) { to.on_foreign_handshake(handshake_copy); });
   }
+  if (controller != nullptr && remote->empty && membership.find_name(remote->name) != nullptr)
+    post([handshake_copy = *remote](Controller& to) { to.on_empty_node(handshake_copy); });
   if (status.ok() && handshake.incoming != 0) status = check_duplicate_node(*remote);
   if (!status.ok()) return status;
   if (handshake.incoming == 0) sessions_.set_address(handshake.dialed, remote->raft_address);

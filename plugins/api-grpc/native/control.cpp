@@ -35,6 +35,7 @@ constexpr VerbMethod kVerbMethods[] = {
     {"ListKeyspaces", "keyspace.list"},
     {"MoveReplica", "keyspace.move"},
     {"RecoverKeyspace", "keyspace.recover"},
+    {"RebuildNode", "cluster.rebuild"},
     {"Rebalance", "keyspace.rebalance"},
     {"DrainNode", "cluster.drain"},
     {"ReplaceNode", "cluster.replace"},

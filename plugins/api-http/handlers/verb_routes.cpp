@@ -263,6 +263,8 @@ const VerbRoute kVerbRoutes[] = {
     // Rare operations count as their nearest relatives in the metrics.
     {"POST", "/api/v1/cluster/recover-keyspace", "keyspace_create", "keyspace.recover",
      {.body = {"name", "from", "force", "dry_run"}}},
+    {"POST", "/api/v1/cluster/rebuild", "cluster_replace", "cluster.rebuild",
+     {.body = {"node_id", "force", "dry_run"}}},
     {"POST", "/api/v1/cluster/rebalance", "keyspace_rebalance", "keyspace.rebalance"},
 
     {"GET", "/api/v1/mirror", "mirror_status", "mirror.status"},

@@ -219,6 +219,9 @@ class Client {
   // Starts to recover a keyspace that has lost its quorum.  It gets a new cluster id, and loses its
   // history and the writes that reached no surviving replica.
   Result<Recovery> recover_keyspace(const std::string& name, const RecoveryOptions& options = {});
+  // Replaces a member with the empty node that runs under its name.  Once that has joined,
+  // move_replica() builds its replicas of other keyspaces than "default" again.
+  Result<Rebuild> rebuild_member(const std::string& name, const RebuildOptions& options = {});
   // Evens out the replicas and the leaders of the nodes.
   Result<Moves> rebalance();
   // Moves all replicas off a node, which then gets no new ones.  `undo` only ends the latter.

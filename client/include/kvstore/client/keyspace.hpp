@@ -87,4 +87,19 @@ struct Recovery {
   std::string json;
 };
 
+struct RebuildOptions {
+  bool force = false;    // needed if a keyspace has no quorum without the old member
+  bool dry_run = false;  // only return the plan
+};
+
+// The plan for a member that has lost its disk.
+struct Rebuild {
+  std::string address;
+  std::string role;                    // "voter", "learner" or "host"
+  bool replaces = false;               // false if the member works, or is already being replaced
+  std::vector<std::string> keyspaces;  // that lose a replica with the old member
+  std::vector<std::string> without_quorum;  // those of them that then have no quorum
+  std::string json;
+};
+
 }  // namespace kvstore::client

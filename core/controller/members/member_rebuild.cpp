@@ -1,0 +1,151 @@
+#include "controller/members/member_rebuild.hpp"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "controller/keyspaces/catalog_barrier.hpp"
+#include "node/auth/documents.hpp"
+#include "node/json_bytes.hpp"
+#include "node/members/obstacle.hpp"
+#include "node/members/voter_check.hpp"
+
+namespace kvstore::node {
+namespace {
+
+// A rejected connection is tried again well within this time.
+constexpr uint64_t kNamesakeAgeMsMax = 15'000;
+
+// A disk that is not mounted looks empty too.
+Status endangers_keyspaces(const std::string& name, const std::vector<std::string>& keyspaces) {
+  return {
+      Code::kConflict,
+      fmt::format("without the old disk of '{}', these keyspaces have no quorum: {}. If that disk "
+                  "cannot come back, force the rebuild",
+                  name, fmt::join(keyspaces, ", ")),
+      Reason::kQuorumLoss};
+}
+
+bool has_quorum_without(raft::NodeId node, const Keyspace& keyspace, const Membership& members,
+                        const Survey& survey) {
+  size_t working = 0, voters_max = 0;
+  for (const ReplicaInfo& replica : keyspace.replicas) {
+    const std::string state = survey.state_of(replica, members);
+    if (state != "joining") ++voters_max;
+    if (state == "voter" && replica.node != node) ++working;
+  }
+  return 2 * working > std::max(voters_max, keyspace.staying());
+}
+
+}  // namespace
+
+void MemberRebuild::on_empty_node(const wire::Handshake& handshake) {
+  const Membership& members = ctx_.membership();
+  std::erase_if(namesakes_, [&](const auto& one) { return members.find(one.first) == nullptr; });
+  const MemberInfo* member = members.find_name(handshake.name);
+  if (member != nullptr && member->id.value != handshake.node)
+    namesakes_[member->id] = {handshake.raft_address, ctx_.now_ms()};
+}
+
+bool MemberRebuild::responds(raft::NodeId node) const {
+  return node == ctx_.identity().id || peers_.is_connected(node);
+}
+
+Result<MemberRebuild::Plan> MemberRebuild::plan(const std::string& name,
+                                                const Survey& survey) const {
+  if (const Admission* pending = ctx_.membership().find_admission(name)) return Plan{*pending};
+  const MemberInfo* member = ctx_.membership().find_name(name);
+  if (member == nullptr) {
+    return Status(Code::kNotFound,
+                  fmt::format("'{}' is not a member: add it, and then repeat this", name),
+                  Reason::kNotAMember);
+  }
+  const raft::Member* role = ctx_.raft().configuration().find(member->id);
+  const bool is_learner = role != nullptr && !role->voter && !role->auto_promote;
+  Plan plan{{name, member->address, is_learner, {}, member->host_only}};
+  if (responds(member->id) && !obstacle_of(ctx_, peers_, name).lasting) return plan;
+
+  const auto namesake = namesakes_.find(member->id);
+  const PeerInfo* peer = peers_.find(member->id);
+  if (responds(member->id) || namesake == namesakes_.end() ||
+      ctx_.now_ms() > namesake->second.heard_ms + kNamesakeAgeMsMax ||
+      (peer != nullptr && peer->heard_ms > namesake->second.heard_ms)) {
+    return Status(
+        Code::kConflict,
+        fmt::format("no empty node called '{}' has contacted the leader: start it with an "
+                    "empty data directory, with --peers and without --bootstrap",
+                    name),
+        Reason::kNoContact);
+  }
+  plan.admission.address = namesake->second.address;
+  plan.old = member->id;
+  for (const Keyspace& keyspace : catalog_->keyspaces) {
+    const Keyspace* old = catalog_->predecessor(keyspace.name);
+    const bool is_survivor = old != nullptr && old->staying_on(name) != nullptr;
+    if (!is_survivor && std::ranges::count(keyspace.replicas, plan.old, &ReplicaInfo::node) == 0)
+      continue;
+    plan.keyspaces.push_back(keyspace.name);
+    if (!has_quorum_without(plan.old, keyspace, ctx_.membership(), survey))
+      plan.without_quorum.push_back(keyspace.name);
+  }
+  return plan;
+}
+
+std::string MemberRebuild::describe(const Plan& plan) {
+  const Admission& node = plan.admission;
+  return text_of(auth::Document{{"node_id", node.name},
+                                {"address", node.address},
+                                {"role", node.host_only ? "host"
+                                         : node.learner ? "learner"
+                                                        : "voter"},
+                                {"replaces", static_cast<bool>(plan.old)},
+                                {"keyspaces", plan.keyspaces},
+                                {"without_quorum", plan.without_quorum}});
+}
+
+void MemberRebuild::rebuild(ControlPtr control) {
+  auth::Arguments arguments(control->json);
+  const Request request{arguments.text("node_id").value_or(""),
+                        arguments.boolean("force").value_or(false),
+                        arguments.boolean("dry_run").value_or(false)};
+  if (request.name.empty()) arguments.fail("'node_id' is required");
+  if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
+  keyspaces_.survey(std::move(control), [this, request](ControlPtr call, const Survey& found) {
+    replace(std::move(call), request, found);
+  });
+}
+
+void MemberRebuild::replace(ControlPtr control, const Request& request, const Survey& survey) {
+  struct Call {
+    ControlPtr control;
+    VoterCheck voters;
+    CatalogBarrier barrier;
+    std::string response = {};
+  };
+  const auto call = std::make_shared<Call>(
+      Call{std::move(control), VoterCheck(ctx_), CatalogBarrier(ctx_, catalog_)});
+  const auto edit = [=, this](Membership* membership, raft::Configuration* configuration) {
+    const Result<Plan> found = plan(request.name, survey);
+    if (!found) return found.status();
+    call->response = describe(*found);
+    if (!found->old || request.is_dry_run) return Status();
+    if (!request.force && !found->without_quorum.empty())
+      return endangers_keyspaces(request.name, found->without_quorum);
+    configuration->remove(found->old);
+    membership->remove(found->old);
+    Status status = membership->admit(found->admission);
+    if (status.ok()) status = call->voters.check(*configuration);
+    return status.ok() ? call->barrier.check() : status;
+  };
+  manager_.enqueue(edit, call->control->deadline_ms, [this, call](const Status& status) {
+    if (status.ok()) return call->control->finish(Code::kOk, {}, call->response);
+    if (status.code() == Code::kNotLeader && call->control->may_forward)
+      return forwarder_.redirect(std::move(call->control));
+    call->control->fail(status);
+  });
+}
+
+}  // namespace kvstore::node

@@ -1,0 +1,65 @@
+// Replaces a member that has lost its disk with the empty node that now runs under its name.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "controller/keyspaces/keyspace_verbs.hpp"
+#include "node/context.hpp"
+#include "node/members/membership_manager.hpp"
+#include "node/members/peer_directory.hpp"
+#include "node/requests/forwarder.hpp"
+
+namespace kvstore::node {
+
+class MemberRebuild {
+ public:
+  MemberRebuild(const Context& ctx, const AppliedCatalog& catalog, const PeerDirectory& peers,
+                KeyspaceVerbs& keyspaces, MembershipManager& manager, Forwarder& forwarder)
+      : ctx_(ctx),
+        catalog_(catalog),
+        peers_(peers),
+        keyspaces_(keyspaces),
+        manager_(manager),
+        forwarder_(forwarder) {}
+
+  // A node without data has sent this handshake, whether or not it was accepted.
+  void on_empty_node(const wire::Handshake& handshake);
+  // The verb cluster.rebuild.  One change removes the member and admits its name, so that an
+  // interruption cannot lose its address or its role.
+  void rebuild(ControlPtr control);
+
+ private:
+  struct Namesake {
+    std::string address;
+    uint64_t heard_ms = 0;
+  };
+  struct Request {
+    std::string name;
+    bool force = false, is_dry_run = false;
+  };
+  struct Plan {
+    Admission admission;
+    raft::NodeId old = {};                         // none: there is no member to remove
+    std::vector<std::string> keyspaces = {};       // that have a replica on `old`
+    std::vector<std::string> without_quorum = {};  // those of them that cannot do without it
+  };
+
+  void replace(ControlPtr control, const Request& request, const Survey& survey);
+  Result<Plan> plan(const std::string& name, const Survey& survey) const;
+  bool responds(raft::NodeId node) const;
+  static std::string describe(const Plan& plan);
+
+  const Context& ctx_;
+  const AppliedCatalog& catalog_;
+  const PeerDirectory& peers_;
+  KeyspaceVerbs& keyspaces_;
+  MembershipManager& manager_;
+  Forwarder& forwarder_;
+
+  std::map<raft::NodeId, Namesake> namesakes_;  // by the id of the member
+};
+
+}  // namespace kvstore::node

@@ -1,0 +1,64 @@
+"""Goal: `member rebuild` gives an empty node its role and its replicas back, and removes no other node.
+
+Method: real servers lose their data directories.
+"""
+import shutil
+
+from harness import Cluster, equal, wait_for
+from spaces import add_host, await_agreement, client, create, ok, refusal, request
+
+
+def wipe(node, peer):
+    shutil.rmtree(node.data_dir)
+    node.flags = ["--peers", peer.raft_address]
+    node.start()
+
+
+def test_a_voter_is_rebuilt():
+    with Cluster(3) as cluster:
+        first, victim = cluster[0], cluster[2]
+        create(first, "events")
+        create(first, "pair", nodes=[first.name, victim.name])
+        for name in "default", "events", "pair":
+            client(first, "--keyspace", name, "put", "k", name)
+        assert "keep the voter" in client(first, "member", "rebuild", victim.name)
+        victim.kill()
+        wait_for("the outage", lambda: "node3 (unreachable)" in client(first, "keyspace", "get", "events"))
+        equal(refusal(first, "POST", "/cluster/rebuild", {"node_id": victim.name, "force": True}), (409, "no_contact"))
+        wipe(victim, first)
+        assert "(needs --force): pair" in client(first, "member", "rebuild", victim.name, "--dry-run")
+        assert "have no quorum: pair" in client(first, "member", "rebuild", victim.name, code=5)
+        assert "keyspace recover pair" in client(first, "member", "rebuild", victim.name, "--force", code=5)
+        await_agreement(victim, "events")
+        client(first, "keyspace", "recover", "pair")
+        for name in "default", "events", "pair":
+            equal(ok(victim, "GET", f"/keyspaces/{name}/kv/k?raw"), name.encode())
+
+
+def test_an_interrupted_rebuild_keeps_the_role():
+    with Cluster() as cluster:
+        first, host = cluster[0], add_host(cluster)
+        learner = cluster.make_node("--peers", first.raft_address)
+        learner.start()
+        client(first, "member", "add", learner.name, learner.raft_address, "--learner")
+        create(first, "events", nodes=[node.name for node in cluster.nodes])
+        for node, role in (host, "host"), (learner, "learner"):
+            node.kill()
+            wipe(node, first)
+            wait_for("the first step", lambda node=node: request(
+                first, "POST", "/cluster/rebuild", {"node_id": node.name})[2].get("replaces"))
+            said = client(first, "member", "rebuild", node.name, "--protocol=grpc", port=first.grpc_port)
+            assert f"is a {role} with all its replicas" in said, said
+            await_agreement(node, "events")
+
+
+def test_a_lost_replica_elsewhere_is_no_quorum():
+    with Cluster() as cluster:
+        first, other, victim = cluster[0], add_host(cluster), add_host(cluster)
+        create(first, "events")
+        other.kill()
+        shutil.rmtree(other.data_dir / "replicas")
+        other.restart()
+        victim.kill()
+        wipe(victim, first)
+        assert "have no quorum: events" in client(first, "member", "rebuild", victim.name, code=5)
