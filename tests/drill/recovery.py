@@ -8,6 +8,7 @@ from workload import adopt, is_writable
 BULK_PREFIX = "bulk/"
 FILLER = "filler"  # the file of another program on a node's disk
 DONE_OR_ABSENT = (0, 1)  # exit codes
+REFUSED = 5
 
 
 def revive(cluster):
@@ -52,6 +53,10 @@ def restore_keyspace(cluster, file, name, node, ledger, count):
     cluster.insist("snapshot", "restore", file, "--data-dir", node.data_dir, "--as-keyspace", name)
     cluster.expect(6, f"{name} to be restored", lambda: cluster.attempt(
         "keyspace", "create", name, "--restore-on", node.name) or name in cluster.keyspaces())
+    check_restored(cluster, name, ledger, count)
+
+
+def check_restored(cluster, name, ledger, count):
     cluster.expect(6, f"the restored {name} to accept a write", lambda: adopt(cluster, name))
     if problem := ledger.loss(restored_items(cluster, cluster.running(), name) or {}, count):
         cluster.report(6, f"{name}, restored from {ledger.name}, {problem}")
@@ -69,18 +74,29 @@ def settle_members(cluster):
     return not absent and all(member.get("healthy") for member in members.values())
 
 
-def rebuild_members(cluster):
+def rebuild_members(cluster, by_hand):
+    def rebuild(node):
+        """It reports a keyspace without a quorum as a refusal."""
+        cluster.insist("member", "rebuild", node.name, "--force", "--give-up-after=5s",
+                       codes=(*DONE_OR_ABSENT, REFUSED))
+
     for node in cluster.wiped:
-        cluster.insist("member", "remove", node.name, "--force", codes=DONE_OR_ABSENT)
+        if by_hand:
+            cluster.insist("member", "remove", node.name, "--force", codes=DONE_OR_ABSENT)
         cluster.leaving.discard(node)
         cluster.erase(node)
         cluster.start(node)
+        if not by_hand:
+            rebuild(node)
     cluster.expect(5, "all members to be healthy", lambda: settle_members(cluster))
     cluster.leaving.clear()
     for name in json.loads(cluster.insist("keyspace", "list", "--format=json"))["drained"]:
         cluster.insist("member", "drain", name, "--undo", codes=DONE_OR_ABSENT)
     for node in cluster.wiped:
-        cluster.insist("member", "replace", node.name, node.name)
+        if by_hand:
+            cluster.insist("member", "replace", node.name, node.name)
+        else:
+            rebuild(node)  # an earlier step may have removed it, so that it was added instead
     cluster.wiped.clear()
 
 
@@ -104,13 +120,18 @@ def repair(cluster):
     revive(cluster)
     free_disks(cluster)
     lost = [ledger for ledger in cluster.ledgers.values() if ledger.survivors is not None]
+    by_hand = not cluster.offers("recover", "keyspace")
+    recoverable = {ledger.name: ledger for ledger in lost if ledger.survivors and not by_hand}
     with cluster.scratch() as folder:
-        files = {ledger: salvage(cluster, ledger, folder) for ledger in lost if ledger.survivors}
+        files = {ledger: salvage(cluster, ledger, folder) for ledger in lost if ledger.survivors and by_hand}
         for ledger in lost:
             del cluster.ledgers[ledger.name]
-        for name in cluster.keyspaces().keys() - cluster.ledgers.keys():
+        for name in cluster.keyspaces().keys() - cluster.ledgers.keys() - recoverable.keys():
             cluster.insist("keyspace", "delete", name, "--force", codes=DONE_OR_ABSENT)
-        rebuild_members(cluster)
+        rebuild_members(cluster, by_hand)
+        for name, ledger in recoverable.items():
+            cluster.insist("keyspace", "recover", name)
+            check_restored(cluster, name, ledger, ledger.surviving_count)
         for ledger, file in files.items():
             restore_keyspace(cluster, file, ledger.name, cluster.running()[0], ledger,
                              ledger.surviving_count)
