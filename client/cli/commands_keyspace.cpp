@@ -256,7 +256,8 @@ void add_keyspace_commands(CLI::App& app, Options& options) {
   add_command(group, options, "list", run_keyspace_list, "List the keyspaces and their replicas");
   add("delete", run_keyspace_delete, "Delete a keyspace on all nodes")
       .add_flag("--force", options.force, "Needed if it has keys");
-  CLI::App& move = with_wait(add("move", run_keyspace_move, "Move one replica to another node"));
+  CLI::App& move = with_wait(
+      add("move", run_keyspace_move, "Move one replica to another node, or back to cancel a move"));
   add_node(move, "FROM", given.from, "The node that has the replica")->required();
   add_node(move, "TO", given.to, "Its new node, or FROM to build it again (default: the emptiest)");
   with_wait(add_command(group, options, "rebalance", run_rebalance,

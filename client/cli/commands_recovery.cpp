@@ -20,7 +20,9 @@ constexpr std::chrono::milliseconds kMemberPoll = 250ms;
 constexpr int kContactPolls = 40;
 
 int end_dry_run(const Options& options, Io& io, const std::string& plan) {
-  return print_result(options, io, sdk::parse_json<Json>(plan), "Dry run: nothing was changed.\n");
+  Json document = sdk::parse_json<Json>(plan);
+  document["dry_run"] = true;
+  return print_result(options, io, document, "Dry run: nothing was changed.\n");
 }
 
 void print_recovery(const std::string& name, const client::Recovery& plan, Io& io) {
@@ -65,9 +67,17 @@ int run_keyspace_recover(const Options& options, client::Client& client, Io& io)
   if (!keyspace) return fail(options, io, keyspace.error());
   if (keyspace->leader.empty()) return fail(options, io, failed_recovery(*keyspace));
   if (const auto error = await_moves(options, client, io, name)) return fail(options, io, *error);
-  return print_result(options, io, sdk::parse_json<Json>(plan->json),
+  Json document = sdk::parse_json<Json>(plan->json);
+  document["cluster_id"] = keyspace->cluster_id;
+  document["keys"] = keyspace->keys.value_or(0);
+  return print_result(options, io, document,
                       fmt::format("OK keyspace {} recovered with {}\n", name,
                                   count_text(keyspace->keys.value_or(0), "key")));
+}
+
+bool has_replica_on(const client::Keyspace& keyspace, const std::string& node, const char* state) {
+  return std::ranges::any_of(keyspace.replicas,
+                             [&](const auto& r) { return r.node_id == node && r.state == state; });
 }
 
 // Returns the keyspaces that have a replica in this state on the node.
@@ -77,14 +87,20 @@ client::Result<std::vector<std::string>> keyspaces_on(client::Client& client,
   if (!list) return list.error();
   std::vector<std::string> names;
   for (const client::Keyspace& keyspace : list->keyspaces) {
-    const auto matches = [&](const auto& r) { return r.node_id == node && r.state == state; };
-    if (std::ranges::any_of(keyspace.replicas, matches)) names.push_back(keyspace.name);
+    if (has_replica_on(keyspace, node, state)) names.push_back(keyspace.name);
   }
   return names;
 }
 
-void print_rebuild(const std::string& node, const client::Rebuild& plan,
-                   const std::vector<std::string>& lost, Io& io) {
+void print_rebuild(const std::string& node, client::Rebuild plan, const client::KeyspaceList& list,
+                   Io& io) {
+  for (const client::Keyspace& one : list.keyspaces) {
+    if (!plan.replaces && has_replica_on(one, node, "lost"))
+      (has_lost_quorum(one) ? plan.without_quorum : plan.keyspaces).push_back(one.name);
+  }
+  std::erase_if(plan.keyspaces, [&](const std::string& name) {
+    return std::ranges::count(plan.without_quorum, name) != 0;
+  });
   const auto print = [&](const char* title, const std::vector<std::string>& names) {
     if (!names.empty())
       io.out << escape(fmt::format("{}: {}", title, fmt::join(names, ", "))) << '\n';
@@ -95,8 +111,8 @@ void print_rebuild(const std::string& node, const client::Rebuild& plan,
                                  : fmt::format("Plan: keep the {} {}, which works or is joining.",
                                                plan.role, node))
          << '\n';
-  print("Keyspaces with a replica to build again", plan.replaces ? plan.keyspaces : lost);
-  print("Keyspaces that have no quorum without it, and can lose writes (needs --force)",
+  print("Keyspaces with a replica to build again", plan.keyspaces);
+  print("Keyspaces left without a quorum, which can lose some or all of their data",
         plan.without_quorum);
   io.out.flush();
 }
@@ -157,9 +173,8 @@ std::optional<client::Error> rebuild_replicas(const Options& options, client::Cl
           fmt::format("its replica of '{}' is {}: repeat the command", left->front(), state));
   }
   if (problems.empty()) return std::nullopt;
-  return client::Error{
-      client::ErrorKind::kRefused, "incomplete",
-      fmt::format("'{}' is a member again, but {}", node, fmt::join(problems, "; "))};
+  return client::Error{client::ErrorKind::kRefused, "incomplete",
+                       fmt::format("'{}' is a member, but {}", node, fmt::join(problems, "; "))};
 }
 
 int run_member_rebuild(const Options& options, client::Client& client, Io& io) {
@@ -171,11 +186,19 @@ int run_member_rebuild(const Options& options, client::Client& client, Io& io) {
     std::this_thread::sleep_for(kMemberPoll);
     plan = ask();
   }
+  if (!plan && plan.error().code == "quorum_loss" && !options.force &&
+      options.format == Format::kTable) {
+    const int code = fail(options, io, plan.error());
+    io.err << "See --dry-run and --force.\n";
+    return code;
+  }
   if (!plan) return fail(options, io, plan.error());
-  const auto lost = keyspaces_on(client, options.node_id, "lost");
-  if (!lost) return fail(options, io, lost.error());
-  if (options.format == Format::kTable) print_rebuild(options.node_id, *plan, *lost, io);
+  const auto list = client.list_keyspaces();
+  if (!list) return fail(options, io, list.error());
+  if (options.format == Format::kTable) print_rebuild(options.node_id, *plan, *list, io);
   if (options.dry_run) return end_dry_run(options, io, plan->json);
+  if (options.format == Format::kTable && plan->replaces)
+    io.out << "If you interrupt this command, repeat it to finish." << std::endl;
   auto error = await_member(options, client, io, plan->role);
   if (!error) error = rebuild_replicas(options, client, io);
   if (error) return fail(options, io, *error);

@@ -26,7 +26,7 @@ def test_a_voter_is_rebuilt():
         wait_for("the outage", lambda: "node3 (unreachable)" in client(first, "keyspace", "get", "events"))
         equal(refusal(first, "POST", "/cluster/rebuild", {"node_id": victim.name, "force": True}), (409, "no_contact"))
         wipe(victim, first)
-        assert "(needs --force): pair" in client(first, "member", "rebuild", victim.name, "--dry-run")
+        assert "of their data: pair" in client(first, "member", "rebuild", victim.name, "--dry-run")
         assert "have no quorum: pair" in client(first, "member", "rebuild", victim.name, code=5)
         assert "keyspace recover pair" in client(first, "member", "rebuild", victim.name, "--force", code=5)
         await_agreement(victim, "events")

@@ -43,7 +43,7 @@ std::string replacement_advice(const Keyspace& keyspace, const std::string& node
   if (members.find_name(node) != nullptr && keyspace.staying() >= Keyspace::kReplicasToRebuildMin)
     return fmt::format("run '{} {}'", move, node);
   const bool has_free_node = std::ranges::any_of(members.members(), [&](const MemberInfo& member) {
-    return keyspace.staying_on(member.name) == nullptr;
+    return std::ranges::count(keyspace.replicas, member.name, &ReplicaInfo::node_name) == 0;
   });
   return has_free_node ? fmt::format("run '{}'", move) : "add a node, and move it there";
 }
@@ -220,6 +220,14 @@ bool Survey::is_move_blocked(const Keyspace& keyspace, const Membership& members
 }
 
 std::string Survey::problem_of(const Keyspace& keyspace, const Membership& members) const {
+  // A restored keyspace may be a failed recovery, whose survivors still have its data.
+  const auto is_lost = [&](const ReplicaInfo& r) { return state_of(r, members) == "lost"; };
+  if (!keyspace.is_restored && std::ranges::all_of(keyspace.replicas, is_lost)) {
+    return fmt::format(
+        "'{}' has lost too many replicas, and none is left: unless their files can come "
+        "back, delete it and restore a backup",
+        keyspace.name);
+  }
   if (has_lost_quorum(keyspace, members)) return keyspace_lost_quorum(keyspace.name).message();
   if (is_restoring(keyspace)) return fmt::format("'{}' is being restored", keyspace.name);
   const bool serves = has_leader(keyspace);
@@ -231,16 +239,20 @@ std::string Survey::problem_of(const Keyspace& keyspace, const Membership& membe
   for (const ReplicaInfo& replica : keyspace.replicas) {
     const std::string state = state_of(replica, members);
     const std::string& node = replica.node_name;
-    if (state != "lost" && blocks_move(keyspace, replica, members)) {
+    const bool blocks = blocks_move(keyspace, replica, members);
+    if (blocks && members.find_name(node) == nullptr) {
+      causes.push_back(fmt::format("its move waits for {}, which was removed: {}", node,
+                                   withdrawal_advice(keyspace, node, voters)));
+    } else if (blocks && state != "lost") {
       causes.push_back(fmt::format(
           "its move waits for {}, which {}, or {}", node,
           state == "joining" ? "lacks the disk space: add some" : "does not respond: start it",
           withdrawal_advice(keyspace, node, voters)));
     } else if (state == "unreachable" && !(serves && replica.leaving)) {
-      causes.push_back(fmt::format(
-          "{0} does not respond: start it, and if its disk is lost, run 'kvstore-client member "
-          "rebuild {0}'; if it is gone for good, remove it with --force",
-          node));
+      causes.push_back(
+          fmt::format("{0} does not respond: start it. If its disk is lost, then run "
+                      "'kvstore-client member rebuild {0}'",
+                      node));
     } else if (state == "lost" && serves && !replica.leaving) {
       causes.push_back(fmt::format("the replica on {} is lost: {}", node,
                                    replacement_advice(keyspace, node, members)));
@@ -259,7 +271,9 @@ ordered_json Survey::describe_replica(const ReplicaInfo& replica, const ReplicaI
   ordered_json out{{"node_id", replica.node_name},
                    {"state", replica.leaving ? "leaving" : state_of(replica, members)}};
   if (members.find(replica.node) == nullptr)
-    out["problem"] = "its node was removed from the cluster";
+    out["problem"] = members.find_name(replica.node_name) == nullptr
+                         ? "its node was removed from the cluster"
+                         : "it was on the old disk of its node";
   const auto found = replicas_.find(replica.id);
   if (found == replicas_.end()) return out;
   if (!found->second.problem.empty()) out["problem"] = found->second.problem;

@@ -31,6 +31,12 @@ bool claims_us(const Identity& self, const wire::Handshake& remote) {
 
 namespace {
 
+// etcd's tools have only the second way.
+std::string wiped_advice(const std::string& name) {
+  return fmt::format("run 'kvstore-client member rebuild {0}', or remove '{0}' and add it again",
+                     name);
+}
+
 // Checks that the older node supports the feature level of the other's cluster.
 Status check_versions(const std::string& old_name, uint32_t old_max, const std::string& other_name,
                       uint32_t other_min) {
@@ -59,10 +65,8 @@ Status validate_handshake(const Identity& self, const Membership& membership,
   if (dialed && dialed != id) {
     const MemberInfo* wanted = membership.find(dialed);
     if (wanted != nullptr && wanted->name == remote.name) {
-      return {Code::kConflict,
-              fmt::format("'{0}' runs on a wiped or copied data directory: start it empty, and run "
-                          "'kvstore-client member rebuild {0}', or remove '{0}' and add it again",
-                          remote.name)};
+      return {Code::kConflict, fmt::format("'{}' runs on a wiped or copied data directory: {}",
+                                           remote.name, wiped_advice(remote.name))};
     }
     return {Code::kConflict,
             fmt::format("a different node ('{}', id {:016x}) responds at the address of id {:016x}",
@@ -92,10 +96,9 @@ Status validate_handshake(const Identity& self, const Membership& membership,
   if (membership.find_name(remote.name) != nullptr) {
     // The leader decides when the empty node replaces the member.
     if (remote.empty && policy.replace_ms > 0) return Status();
-    return {Code::kConflict,
-            fmt::format("the name '{}' is bound to another node: this one has a wiped or a "
-                        "duplicate data directory; remove '{}' and add it again",
-                        remote.name, remote.name)};
+    return {Code::kConflict, fmt::format("the name '{0}' is bound to another node: this one has a "
+                                         "wiped or a duplicate data directory; {1}",
+                                         remote.name, wiped_advice(remote.name))};
   }
   if (membership.admission_for(remote.name, remote.raft_address) == nullptr &&
       !policy.admits(remote.name)) {

@@ -59,9 +59,7 @@ Result<MemberRebuild::Plan> MemberRebuild::plan(const std::string& name,
   if (const Admission* pending = ctx_.membership().find_admission(name)) return Plan{*pending};
   const MemberInfo* member = ctx_.membership().find_name(name);
   if (member == nullptr) {
-    return Status(Code::kNotFound,
-                  fmt::format("'{}' is not a member: add it, and then repeat this", name),
-                  Reason::kNotAMember);
+    return Status(Code::kNotFound, fmt::format("'{}' is not a member", name), Reason::kNotAMember);
   }
   const raft::Member* role = ctx_.raft().configuration().find(member->id);
   const bool is_learner = role != nullptr && !role->voter && !role->auto_promote;
@@ -75,9 +73,10 @@ Result<MemberRebuild::Plan> MemberRebuild::plan(const std::string& name,
       (peer != nullptr && peer->heard_ms > namesake->second.heard_ms)) {
     return Status(
         Code::kConflict,
-        fmt::format("no empty node called '{}' has contacted the leader: start it with an "
-                    "empty data directory, with --peers and without --bootstrap",
-                    name),
+        fmt::format(
+            "no empty node called '{}' has contacted the leader. If it is only stopped, start it. "
+            "If its data is lost, start it with an empty directory and without --bootstrap",
+            name),
         Reason::kNoContact);
   }
   plan.admission.address = namesake->second.address;

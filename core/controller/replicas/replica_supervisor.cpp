@@ -33,7 +33,9 @@ void ReplicaSupervisor::tick(uint64_t now_ms) {
 Supervisor::Advice ReplicaSupervisor::advice() const {
   return {.removed = "this node's replica has left the keyspace",
           .reverted = "move its replica, also to this node, to build it again",
-          .lost_quorum = "'Recovering from failures' in docs/keyspaces.md"};
+          .lost_quorum =
+              "the advice of 'kvstore-client cluster-status', or 'Recovering from failures' in "
+              "docs/keyspaces.md"};
 }
 
 // The configuration has only placeholders, see ReplicaInfo::member().

@@ -293,9 +293,7 @@ Status ReplicaSet::destroy(raft::NodeId id) {
 }
 
 void ReplicaSet::on_lost(const Keyspace& keyspace, raft::NodeId replica) {
-  std::string problem =
-      fmt::format("{} is missing: 'kvstore-client cluster-status' names the remedy",
-                  replica_folder(options_.data_dir, keyspace, replica));
+  std::string problem = replica_folder(options_.data_dir, keyspace, replica) + " is missing";
   const auto failed = failed_restores_.extract(replica);
   if (restores(keyspace, replica) &&
       hosting_->record().catalog->predecessor(keyspace.name) != nullptr) {
@@ -306,8 +304,9 @@ void ReplicaSet::on_lost(const Keyspace& keyspace, raft::NodeId replica) {
   } else if (restores(keyspace, replica)) {
     problem += "; if its restore has failed, delete the keyspace with --force, and create it again";
   }
-  KVS_LOG(kError, "keyspace", "keyspace={} has no replica on this node: {}", keyspace.name,
-          problem);
+  KVS_LOG(kError, "keyspace",
+          "keyspace={} has no replica on this node: {}; see 'kvstore-client cluster-status'",
+          keyspace.name, problem);
   report([replica, problem](LocalReplicas& to) { to.on_lost(replica, problem); });
 }
 
