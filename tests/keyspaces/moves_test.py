@@ -161,6 +161,12 @@ def test_a_move_that_does_not_fit_harms_nothing():
         filler = Path(f"/proc/{host.process.pid}/root{host.data_dir}/filler")
         with open(filler, "w") as file:
             os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(filler).free - 330 * MIB)
+        create(first, "young", nodes=[first.name])  # its state would fit, but not with its log
+        for number in range(60):
+            ok(first, "PUT", f"/keyspaces/young/kv/{number}", os.urandom(MIB // 2))
+        wait_for("the size", lambda: ok(first, "GET", "/keyspaces/young")["keys"] == 60)
+        assert "'node2' has only" in client(first, "keyspace", "move", "young", "node1", "node2", code=5)
+        client(first, "keyspace", "delete", "young", "--force")
         first.stop()
         first.restart()  # it measures its files at once
         wait_for("the size", lambda: request(first, "GET", "/keyspaces/large")[2].get("keys") == 600)

@@ -347,6 +347,11 @@ Status Placement::move_replica(Keyspace* keyspace, const ReplicaInfo& old, const
   }
   if (to.name != old.node_name && cancel_move(keyspace, old, to)) return Status();
   if (has_replica_on(*keyspace, to.name) && keyspace->staying() < Keyspace::kReplicasToRebuildMin) {
+    if (to.name != old.node_name) {
+      return {Code::kConflict, fmt::format("the old replica of '{}' on '{}' is still leaving: wait "
+                                           "for it, or choose another node",
+                                           keyspace->name, to.name)};
+    }
     return {Code::kConflict,
             fmt::format("'{}' has fewer than {} replicas, so the one on '{}' cannot be built again "
                         "there: choose another node",

@@ -117,8 +117,11 @@ void HostedReplica::after_round(const Node& node) {
   if (!has_view && now_ms < next_progress_ms_) return;
   next_progress_ms_ = now_ms + kProgressIntervalMs;
   // The files may have garbage, and the data may be compressed.
-  const uint64_t copy_bytes =
-      std::min(state_bytes_.load(), applied.stored_bytes + applied.history_bytes);
+  const uint64_t data_bytes = applied.stored_bytes + applied.history_bytes;
+  uint64_t copy_bytes = std::min(state_bytes_.load(), data_bytes);
+  // A leader that has its whole log sends that instead of a snapshot, so the copy stores both.
+  if (node.raft().role() == raft::Role::kLeader && node.raft().log().base().index.value == 0)
+    copy_bytes = 2 * data_bytes;
   const ReplicaProgress progress{
       applied.stored_keys,
       applied.stored_bytes,
