@@ -12,6 +12,7 @@
 #include "node/json_bytes.hpp"
 #include "node/members/obstacle.hpp"
 #include "node/members/voter_check.hpp"
+#include "node/requests/level_check.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -47,11 +48,20 @@ void MemberRebuild::on_empty_node(const wire::Handshake& handshake) {
   std::erase_if(namesakes_, [&](const auto& one) { return members.find(one.first) == nullptr; });
   const MemberInfo* member = members.find_name(handshake.name);
   if (member != nullptr && member->id.value != handshake.node)
-    namesakes_[member->id] = {handshake.raft_address, ctx_.now_ms()};
+    namesakes_[member->id] = {handshake.raft_address, ctx_.now_ms(), handshake.version_max};
 }
 
 bool MemberRebuild::responds(raft::NodeId node) const {
   return node == ctx_.identity().id || peers_.is_connected(node);
+}
+
+// Returns the feature level to which the cluster rises as soon as this member is removed.
+uint32_t MemberRebuild::level_without(const std::string& name) const {
+  uint32_t level = UINT32_MAX;
+  for (const MemberLevel& member : LevelCheck(ctx_, peers_).members()) {
+    if (member.name != name) level = std::min(level, member.holds ? 0 : member.level_max);
+  }
+  return std::max(level, ctx_.applied().feature_level);
 }
 
 Result<MemberRebuild::Plan> MemberRebuild::plan(const std::string& name,
@@ -71,13 +81,20 @@ Result<MemberRebuild::Plan> MemberRebuild::plan(const std::string& name,
   if (responds(member->id) || namesake == namesakes_.end() ||
       ctx_.now_ms() > namesake->second.heard_ms + kNamesakeAgeMsMax ||
       (peer != nullptr && peer->heard_ms > namesake->second.heard_ms)) {
+    return Status(Code::kConflict,
+                  fmt::format("no empty node called '{}' has contacted the leader. If it is only "
+                              "stopped, start it. If its data is lost, start it with an empty "
+                              "directory, all members as its peers, and no --bootstrap",
+                              name),
+                  Reason::kNoContact);
+  }
+  if (const uint32_t level = level_without(name); namesake->second.level_max < level) {
     return Status(
         Code::kConflict,
         fmt::format(
-            "no empty node called '{}' has contacted the leader. If it is only stopped, start it. "
-            "If its data is lost, start it with an empty directory and without --bootstrap",
-            name),
-        Reason::kNoContact);
+            "the empty node '{}' supports at most feature level {}, but the others would have {} "
+            "before it joins: upgrade it first",
+            name, namesake->second.level_max, level));
   }
   plan.admission.address = namesake->second.address;
   plan.old = member->id;

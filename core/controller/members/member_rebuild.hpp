@@ -35,6 +35,7 @@ class MemberRebuild {
   struct Namesake {
     std::string address;
     uint64_t heard_ms = 0;
+    uint32_t level_max = 0;
   };
   struct Request {
     std::string name;
@@ -49,6 +50,7 @@ class MemberRebuild {
 
   void replace(ControlPtr control, const Request& request, const Survey& survey);
   Result<Plan> plan(const std::string& name, const Survey& survey) const;
+  uint32_t level_without(const std::string& name) const;
   bool responds(raft::NodeId node) const;
   static std::string describe(const Plan& plan);
 
