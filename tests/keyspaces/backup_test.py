@@ -118,7 +118,9 @@ def test_a_backup_names_the_keyspaces_that_it_omits():
         equal(warning("--keyspace=default") + warning("--keyspace=jobs"), "")
         with Agent(cluster, cluster.dir / "backup") as running:
             wait_for("the warning", lambda: "not 'events', 'jobs'" in running.log_file.read_text())
-        for name in "events", "jobs":
+            create(node, "later")
+            wait_for("the next warning", lambda: "'jobs', 'later'" in running.log_file.read_text())
+        for name in "events", "jobs", "later":
             ok(node, "DELETE", "/keyspaces/" + name)
         equal(warning(), "")
 

@@ -61,6 +61,7 @@ BaseTaker::~BaseTaker() {
 bool BaseTaker::finish(client::Client& client, Clock::time_point deadline) {
   // The thread may be busy with a scheduled base, which is not needed.
   if (const client::Result<std::string> settings = read_settings(client)) {
+    check_keyspaces(client);
     const std::lock_guard lock(mutex_);
     if (*settings == base_settings_ && !session_.is_base_required()) return true;
   }
@@ -90,12 +91,14 @@ void BaseTaker::run() {
 
 bool BaseTaker::step(client::Client& client) {
   // Pruning comes first, because the destination may be full.
-  if (Clock::now() >= next_check_) check_catalog();
+  const bool is_check_due = Clock::now() >= next_check_;
+  if (is_check_due) check_catalog();
   const client::Result<std::string> settings = read_settings(client);
   if (!settings) {
     session_.monitor.log_failure("read the access rules and namespaces", settings.error());
     return false;
   }
+  if (is_check_due && last_base_) check_keyspaces(client);
   has_unsaved_settings_ = last_base_ && *settings != base_settings_;
   const char* reason = reason_for_base(*settings);
   if (reason == nullptr) return true;
@@ -163,12 +166,25 @@ bool BaseTaker::take_base(client::Client& client, const char* reason) {
   session_.set_base_events(download->events.end());
   monitor.log(fmt::format("stored a base ({}): revision {}, {} keys, {} bytes", reason,
                           base.revision, download->reader.keys(), base.bytes));
-  if (download->reader.has_catalog() && session_.options.client.keyspace.empty()) {
-    if (const std::string omitted = omitted_keyspaces(client); !omitted.empty())
-      monitor.log("warning: this backup has only the keyspace 'default', not " + omitted +
-                  ": run an agent with --keyspace for each");
-  }
+  if (download->reader.has_catalog()) warn_of_omissions(client, /*repeats=*/true);
   return true;
+}
+
+// A keyspace may be created long before the next base.
+void BaseTaker::check_keyspaces(client::Client& client) {
+  const auto status = client.status();
+  if (status && nlohmann::json::parse(status->json, nullptr, false).contains("other_keyspaces"))
+    warn_of_omissions(client, /*repeats=*/false);
+}
+
+void BaseTaker::warn_of_omissions(client::Client& client, bool repeats) {
+  if (!session_.options.client.keyspace.empty()) return;
+  const std::string omitted = omitted_keyspaces(client);
+  const std::lock_guard lock(mutex_);
+  const bool has_changed = std::exchange(omitted_, omitted) != omitted;
+  if (omitted.empty() || !(has_changed || repeats)) return;
+  session_.monitor.log("warning: this backup has only the keyspace 'default', not " + omitted +
+                       ": run an agent with --keyspace for each");
 }
 
 void BaseTaker::record_keyspace(const Catalog& catalog) {

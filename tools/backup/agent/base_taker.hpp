@@ -31,6 +31,8 @@ class BaseTaker {
   // These log their errors, and return false after one.
   bool step(client::Client& client);
   bool take_base(client::Client& client, const char* reason);
+  void check_keyspaces(client::Client& client);
+  void warn_of_omissions(client::Client& client, bool repeats);
   // Returns null if no base is due.
   const char* reason_for_base(const std::string& settings) const;
   // Prunes, and requires a base if files of the newest chain are missing.
@@ -41,6 +43,7 @@ class BaseTaker {
   std::optional<Clock::time_point> last_base_;
   std::mutex mutex_;           // for changing base_settings_, and for reading it in finish()
   std::string base_settings_;  // as read before the last base; empty: there is none
+  std::string omitted_;        // the keyspaces of the last warning; guarded by mutex_
   Clock::time_point next_check_;
   int pause_ticks_ = 1;  // after a failure
   std::atomic<bool> has_unsaved_settings_{false}, must_finish_{false};
