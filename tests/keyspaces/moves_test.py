@@ -196,3 +196,14 @@ def test_a_blocked_move_is_cancelled():
         client(first, "keyspace", "move", "events", "node2", "node1", "--wait")
         equal(nodes_of(first, "events"), ["node1"])
         equal(list(first.data_dir.glob("replicas/*")), files)
+
+
+def test_a_rebuild_says_that_it_waits_for_a_majority():
+    with Cluster() as cluster:
+        first, _, host = cluster[0], add_host(cluster), add_host(cluster)
+        create(first, "events")
+        host.kill()
+        said = client(first, "keyspace", "move", "events", "node1", "node1", "--wait", "--give-up-after=5s", code=5)
+        assert "node3 does not respond" in said, said
+        host.restart()
+        wait_for("the rebuild", lambda: ok(first, "GET", "/keyspaces/events")["status"] == "ok")

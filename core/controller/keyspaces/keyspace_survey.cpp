@@ -213,7 +213,23 @@ bool Survey::blocks_move(const Keyspace& keyspace, const ReplicaInfo& replica,
   return replicas_.contains(replica.id) && replicas_.at(replica.id).lacks_space;
 }
 
+bool Survey::is_rebuild_blocked(const Keyspace& keyspace, const Membership& members) const {
+  size_t working = 0, failed = 0;
+  bool rebuilds = false;
+  for (const ReplicaInfo& replica : keyspace.replicas) {
+    const std::string state = state_of(replica, members);
+    if (state == "voter") {
+      ++working;
+      rebuilds = rebuilds || (replica.leaving && keyspace.staying_on(replica.node_name) != nullptr);
+    } else if (state != "joining" && !replica.leaving) {
+      ++failed;
+    }
+  }
+  return rebuilds && has_leader(keyspace) && failed != 0 && working - 1 <= failed;
+}
+
 bool Survey::is_move_blocked(const Keyspace& keyspace, const Membership& members) const {
+  if (is_rebuild_blocked(keyspace, members)) return true;
   return std::ranges::any_of(keyspace.replicas, [&](const ReplicaInfo& replica) {
     return blocks_move(keyspace, replica, members);
   });
@@ -236,6 +252,8 @@ std::string Survey::problem_of(const Keyspace& keyspace, const Membership& membe
     if (state_of(replica, members) == "voter") voters.insert(replica.node_name);
   }
   std::vector<std::string> causes;
+  if (is_rebuild_blocked(keyspace, members))
+    causes.emplace_back("it cannot spare the replica that is to be built again");
   for (const ReplicaInfo& replica : keyspace.replicas) {
     const std::string state = state_of(replica, members);
     const std::string& node = replica.node_name;

@@ -61,6 +61,8 @@ class Survey {
   // Returns true if the keyspace has a leader, which waits for this new replica in vain.
   bool blocks_move(const Keyspace& keyspace, const ReplicaInfo& replica,
                    const Membership& members) const;
+  // A replica must leave before it is built again.  Returns true if the others are no majority.
+  bool is_rebuild_blocked(const Keyspace& keyspace, const Membership& members) const;
   bool is_move_blocked(const Keyspace& keyspace, const Membership& members) const;
   // Returns the cause and the remedy, or "" if the keyspace needs no attention.
   std::string problem_of(const Keyspace& keyspace, const Membership& members) const;
