@@ -79,8 +79,9 @@ void collect(const CLI::App& app, const CLI::App* parent, const std::string& pat
   // The program's options may follow the command.
   if (parent != nullptr) add_options(*parent, &context, out);
   std::ranges::stable_sort(context.words, {}, &Word::text);
-  const auto repeated = std::ranges::unique(context.words, {}, &Word::text);
-  context.words.erase(repeated.begin(), repeated.end());
+  const auto is_same = [](const Word& a, const Word& b) { return a.text == b.text; };
+  context.words.erase(std::unique(context.words.begin(), context.words.end(), is_same),
+                      context.words.end());
   out->contexts.push_back(std::move(context));
   if (!path.empty()) out->paths.insert(path);
   for (const CLI::App* command : commands) {

@@ -140,8 +140,9 @@ class Client::Impl {
                              [this](size_t index) { return servers_[index]; });
     } else if (caller_.current_server() < servers.size()) {
       proven = caller_.take_connection();
-      std::ranges::rotate(servers,
-                          servers.begin() + static_cast<ptrdiff_t>(caller_.current_server()));
+      std::rotate(servers.begin(),
+                  servers.begin() + static_cast<ptrdiff_t>(caller_.current_server()),
+                  servers.end());
     }
     return Watcher(servers, shared_, options_, limits_, options, sink).run(std::move(proven));
   }

@@ -86,7 +86,7 @@ class Runner {
       lacks_space_ = error.code == "no_space";
       pause = lacks_space_ ? kNoSpacePause : kRetryPause;
       for (auto* servers : {&options_.from.client.servers, &options_.to.client.servers})
-        std::ranges::rotate(*servers, servers->begin() + 1);
+        std::rotate(servers->begin(), servers->begin() + 1, servers->end());
     }
     return std::nullopt;
   }
