@@ -11,6 +11,9 @@
 namespace kvstore::backup {
 namespace {
 
+// A warning must not use up the time for the last base.
+constexpr std::chrono::seconds kKeyspaceCheckTimeout{2};
+
 // Returns a text that changes with the access rules and with the quotas of namespaces.
 client::Result<std::string> read_settings(client::Client& client) {
   const auto auth = client.auth_json("GET", "");
@@ -61,7 +64,7 @@ BaseTaker::~BaseTaker() {
 bool BaseTaker::finish(client::Client& client, Clock::time_point deadline) {
   // The thread may be busy with a scheduled base, which is not needed.
   if (const client::Result<std::string> settings = read_settings(client)) {
-    check_keyspaces(client);
+    check_keyspaces();
     const std::lock_guard lock(mutex_);
     if (*settings == base_settings_ && !session_.is_base_required()) return true;
   }
@@ -98,7 +101,7 @@ bool BaseTaker::step(client::Client& client) {
     session_.monitor.log_failure("read the access rules and namespaces", settings.error());
     return false;
   }
-  if (is_check_due && last_base_) check_keyspaces(client);
+  if (is_check_due && last_base_ && !is_last_step_) check_keyspaces();
   has_unsaved_settings_ = last_base_ && *settings != base_settings_;
   const char* reason = reason_for_base(*settings);
   if (reason == nullptr) return true;
@@ -171,10 +174,17 @@ bool BaseTaker::take_base(client::Client& client, const char* reason) {
 }
 
 // A keyspace may be created long before the next base.
-void BaseTaker::check_keyspaces(client::Client& client) {
-  const auto status = client.status();
-  if (status && nlohmann::json::parse(status->json, nullptr, false).contains("other_keyspaces"))
-    warn_of_omissions(client, /*repeats=*/false);
+void BaseTaker::check_keyspaces() {
+  if (!session_.options.client.keyspace.empty()) return;
+  auto client = session_.connect();
+  if (!client) return;
+  session_.limit_calls(*client, Clock::now() + kKeyspaceCheckTimeout);
+  const auto status = client->status();
+  if (!status) return;
+  if (nlohmann::json::parse(status->json, nullptr, false).contains("other_keyspaces"))
+    return warn_of_omissions(*client, /*repeats=*/false);
+  const std::lock_guard lock(mutex_);
+  omitted_.clear();
 }
 
 void BaseTaker::warn_of_omissions(client::Client& client, bool repeats) {

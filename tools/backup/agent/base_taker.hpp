@@ -31,7 +31,7 @@ class BaseTaker {
   // These log their errors, and return false after one.
   bool step(client::Client& client);
   bool take_base(client::Client& client, const char* reason);
-  void check_keyspaces(client::Client& client);
+  void check_keyspaces();
   void warn_of_omissions(client::Client& client, bool repeats);
   // Returns null if no base is due.
   const char* reason_for_base(const std::string& settings) const;
