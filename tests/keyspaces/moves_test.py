@@ -203,7 +203,8 @@ def test_a_rebuild_says_that_it_waits_for_a_majority():
         first, _, host = cluster[0], add_host(cluster), add_host(cluster)
         create(first, "events")
         host.kill()
+        wait_for("the outage", lambda: "node3 (unreachable)" in client(first, "keyspace", "list"))
         said = client(first, "keyspace", "move", "events", "node1", "node1", "--wait", "--give-up-after=5s", code=5)
-        assert "node3 does not respond" in said, said
+        assert "cannot spare" in said and "node3 does not respond" in said, said
         host.restart()
         wait_for("the rebuild", lambda: ok(first, "GET", "/keyspaces/events")["status"] == "ok")

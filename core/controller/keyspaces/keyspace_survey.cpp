@@ -241,7 +241,7 @@ std::string Survey::problem_of(const Keyspace& keyspace, const Membership& membe
   if (!keyspace.is_restored && std::ranges::all_of(keyspace.replicas, is_lost)) {
     return fmt::format(
         "'{}' has lost too many replicas, and none is left: unless their files can come "
-        "back, delete it and restore a backup",
+        "back or be salvaged, delete it and restore a backup",
         keyspace.name);
   }
   if (has_lost_quorum(keyspace, members)) return keyspace_lost_quorum(keyspace.name).message();
@@ -268,7 +268,7 @@ std::string Survey::problem_of(const Keyspace& keyspace, const Membership& membe
           withdrawal_advice(keyspace, node, voters)));
     } else if (state == "unreachable" && !(serves && replica.leaving)) {
       causes.push_back(
-          fmt::format("{0} does not respond: start it. If its disk is lost, then run "
+          fmt::format("{0} does not respond: start it. If its disk is lost, start it empty and run "
                       "'kvstore-client member rebuild {0}'",
                       node));
     } else if (state == "lost" && serves && !replica.leaving) {

@@ -32,7 +32,7 @@ struct ReplicaProgress {
   uint64_t received_bytes = 0;  // of the latest snapshot
   std::string auth = "off";
   uint64_t backup_time_ms = 0;  // see Context
-  uint64_t copy_bytes = 0;      // a low estimate of the disk space that a copy needs
+  uint64_t copy_bytes = 0;      // an estimate of the disk space that a copy needs
   raft::LogId last = {};        // of its log
   bool is_primary = true;       // not a standby, and not fenced
   bool operator==(const ReplicaProgress&) const = default;
