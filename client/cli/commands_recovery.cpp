@@ -186,12 +186,6 @@ int run_member_rebuild(const Options& options, client::Client& client, Io& io) {
     std::this_thread::sleep_for(kMemberPoll);
     plan = ask();
   }
-  if (!plan && plan.error().code == "quorum_loss" && !options.force &&
-      options.format == Format::kTable) {
-    const int code = fail(options, io, plan.error());
-    io.err << "See --dry-run and --force.\n";
-    return code;
-  }
   if (!plan) return fail(options, io, plan.error());
   const auto list = client.list_keyspaces();
   if (!list) return fail(options, io, list.error());

@@ -36,6 +36,9 @@ const char* advice_for(const Options& options, const client::Error& error) {
   if (code == "keyspace_not_found") return "'keyspace list' shows the keyspaces.\n";
   if (code == "hosts_keyspaces")
     return "See 'member drain' and 'member replace', or pass --force.\n";
+  if (code == "quorum_loss" && options.command == "member rebuild" && !options.force &&
+      options.format == Format::kTable)
+    return "See --dry-run and --force.\n";
   if (code == "tls_required") return "Use --server https://HOST:PORT and --tls DIR.\n";
   return "";
 }

@@ -114,8 +114,7 @@ class Controller final : public Supervisor {
   AutoMembership automatic_{ctx_, options_.membership, catalog_, group_.manager};
   MemberChanges changes_{ctx_,    catalog_,       group_.peers,    group_.dialer,
                          search_, group_.manager, group_.forwarder};
-  MemberRebuild rebuild_{ctx_,       catalog_,       group_.peers,
-                         keyspaces_, group_.manager, group_.forwarder};
+  MemberRebuild rebuild_{ctx_, catalog_, group_.peers, keyspaces_, group_.manager, changes_};
 };
 
 }  // namespace kvstore::node

@@ -48,6 +48,10 @@ bool is_valid_label(const std::string& text, size_t bytes_max) {
   });
 }
 
+Status not_a_member(const std::string& name) {
+  return {Code::kNotFound, "'" + name + "' is not a member", Reason::kNotAMember};
+}
+
 const char* role_of(const MemberInfo& member, const raft::Configuration& configuration) {
   if (member.host_only) return "host";
   return configuration.is_voter(member.id) ? "voter" : "learner";

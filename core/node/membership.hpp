@@ -101,6 +101,8 @@ class Membership {
 // Returns "voter", "learner" or "host".
 const char* role_of(const MemberInfo& member, const raft::Configuration& configuration);
 
+Status not_a_member(const std::string& name);
+
 // Returns true if a name or address is safe to display and store: 1..bytes_max bytes of printable
 // ASCII without spaces, quotes or slashes.
 bool is_valid_label(const std::string& text, size_t bytes_max);

@@ -8,11 +8,11 @@ import secrets
 import shutil
 import subprocess
 import time
-from pathlib import Path
 
-from backup.agent import Agent, with_small_disks
+from backup.agent import Agent
 from harness import BUILD, MIB, Cluster, Program, basic, equal, wait_for
-from spaces import await_agreement, client, create, folders, ok, refusal, request, run_client, turn_auth_on
+from spaces import (await_agreement, client, create, fill_small_disk, folders, ok, refusal, request, run_client,
+                    small_disk, turn_auth_on, use_small_disk)
 
 LARGE = secrets.token_bytes(3 << 20)
 
@@ -201,17 +201,16 @@ def back_up(node, destination, base_mib, changes_mib):
 
 def test_a_restore_that_does_not_fit_harms_nothing():
     cluster = Cluster()
-    node, command = cluster[0], cluster[0].command
-    node.command = lambda: [*with_small_disks("1g,mode=700", node.data_dir), *command()]
+    node = cluster[0]
+    use_small_disk(node)
     with Cluster() as source, cluster:
         back_up(source[0], source.dir / "backup", 40, 100)
-        disk = Path(f"/proc/{node.process.pid}/root{node.data_dir}")
+        disk = small_disk(node)
         client(node, "backup", "restore", "--from", source.dir / "backup", "--data-dir", source[0].data_dir,
                "--as-keyspace=copy")
         shutil.copytree(source[0].data_dir / "restores", disk / "restores")
         for free_mib in 370, 300:  # enough for the base alone; not even for that
-            with open(disk / f"filler{free_mib}", "w") as filler:
-                os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(disk).free - free_mib * MIB)
+            fill_small_disk(node, free_mib)
             client(node, "keyspace", "create", "copy", "--restore-on=node1", code=3)
             assert "does not fit" in client(node, "keyspace", "get", "copy")
             equal(list(disk.glob("replicas/*")), [])

@@ -6,11 +6,10 @@ import collections
 import json
 import os
 import shutil
-from pathlib import Path
 
-from backup.agent import with_small_disks
 from harness import BUILD, MIB, Cluster, Program, equal, wait_for
-from spaces import add_host, await_agreement, client, create, folders, nodes_of, ok, refusal, request
+from spaces import (add_host, await_agreement, client, create, fill_small_disk, folders, nodes_of, ok, refusal,
+                    request, use_small_disk)
 
 NAMES = ["a", "b", "c", "d"]
 
@@ -151,16 +150,14 @@ def test_a_move_that_does_not_fit_harms_nothing():
     with Cluster() as cluster:
         first = cluster[0]
         host = cluster.make_node("--peers", first.raft_address)
-        host.command = lambda usual=host.command: [*with_small_disks("1g,mode=700", host.data_dir), *usual()]
+        use_small_disk(host)
         host.start()
         client(first, "member", "add", host.name, host.raft_address, "--host-only")
         create(first, "small", nodes=[host.name])
         create(first, "large", nodes=[first.name])
         for number in range(600):
             ok(first, "PUT", f"/keyspaces/large/kv/{number}", os.urandom(MIB // 2))
-        filler = Path(f"/proc/{host.process.pid}/root{host.data_dir}/filler")
-        with open(filler, "w") as file:
-            os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(filler).free - 330 * MIB)
+        filler = fill_small_disk(host, 330)
         create(first, "young", nodes=[first.name])  # its state would fit, but not with its log
         for number in range(60):
             ok(first, "PUT", f"/keyspaces/young/kv/{number}", os.urandom(MIB // 2))

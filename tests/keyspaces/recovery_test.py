@@ -5,12 +5,10 @@ Method: real servers lose the folders of their replicas.
 import json
 import os
 import shutil
-from pathlib import Path
 
-from backup.agent import with_small_disks
 from harness import MIB, Cluster, equal, wait_for
-from spaces import (add_host, await_agreement, client, create, encrypted_node, folders, nodes_of, ok, refusal,
-                    request, turn_auth_on)
+from spaces import (add_host, await_agreement, client, create, encrypted_node, fill_small_disk, folders,
+                    nodes_of, ok, refusal, request, turn_auth_on, use_small_disk)
 
 RECOVER = "/cluster/recover-keyspace"
 VALUE = os.urandom(MIB // 2)
@@ -110,8 +108,8 @@ def test_a_damaged_survivor_leaves_the_others():
 
 def test_a_recovery_needs_disk_space_and_a_survivor():
     cluster = Cluster()
-    first, command = cluster[0], cluster[0].command
-    first.command = lambda: [*with_small_disks("1g,mode=700", first.data_dir), *command()]
+    first = cluster[0]
+    use_small_disk(first)
     with cluster:
         host = add_host(cluster)
         create(first, "events", nodes=[first.name, host.name])
@@ -121,9 +119,7 @@ def test_a_recovery_needs_disk_space_and_a_survivor():
         client(first, "member", "remove", host.name, "--force")
         await_loss(first)
         assert "has no replica left" in client(first, "keyspace", "recover", "alone", code=5)
-        filler = Path(f"/proc/{first.process.pid}/root{first.data_dir}/filler")
-        with open(filler, "w") as file:
-            os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(filler).free - 290 * MIB)
+        filler = fill_small_disk(first, 290)
         assert "add disk space" in client(first, "keyspace", "recover", "events", code=5)
         assert "low disk space" not in first.log()
         filler.unlink()

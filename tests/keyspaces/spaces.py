@@ -2,10 +2,14 @@
 import base64
 import contextlib
 import json
+import os
 import secrets
+import shutil
 import subprocess
+from pathlib import Path
 
-from harness import BUILD, TIMEOUT, Cluster, basic, free_port, wait_for
+from backup.agent import with_small_disks
+from harness import BUILD, MIB, TIMEOUT, Cluster, basic, free_port, wait_for
 from harness.protocol import make_channel, make_stub
 
 
@@ -75,6 +79,23 @@ def encrypted_node(size=1):
     for node in cluster.nodes:
         node.settings["encryption.key"] = f"file:{key}"
     return cluster
+
+
+def use_small_disk(node):
+    command = node.command
+    node.command = lambda: [*with_small_disks("1g,mode=700", node.data_dir), *command()]
+
+
+def small_disk(node):
+    return Path(f"/proc/{node.process.pid}/root{node.data_dir}")
+
+
+def fill_small_disk(node, free_mib):
+    """Returns the file that takes the rest of the space."""
+    filler = small_disk(node) / f"filler{free_mib}"
+    with open(filler, "w") as file:
+        os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(filler).free - free_mib * MIB)
+    return filler
 
 
 def add_host(cluster):

@@ -222,6 +222,11 @@ Status validate_keyspace_name(Bytes name) {
           Reason::kInvalidArgument};
 }
 
+Status in_keyspace(Bytes name, const Status& status) {
+  if (status.ok()) return status;
+  return {status.code(), fmt::format("keyspace '{}': {}", name, status.message()), status.reason()};
+}
+
 Status keyspace_lost_quorum(Bytes name) {
   return {Code::kConflict,
           fmt::format("'{0}' has lost too many replicas to elect a leader: unless their files can "

@@ -100,6 +100,8 @@ using CatalogPtr = std::shared_ptr<const Catalog>;
 
 // INVALID unless sdk::is_keyspace_name().
 Status validate_keyspace_name(Bytes name);
+// Adds the name of the keyspace to an error.
+Status in_keyspace(Bytes name, const Status& status);
 Status keyspace_not_found(Bytes name);
 Status keyspace_lost_quorum(Bytes name);
 

@@ -57,7 +57,7 @@ class LocalReplicas {
   void on_lost(raft::NodeId replica, std::string problem) {
     replicas_[replica].problem = std::move(problem);
   }
-  // A joining replica has given up a snapshot that did not fit, or has more room now.
+  // A joining replica has aborted a snapshot that did not fit, or has more room now.
   void on_lacks_space(raft::NodeId replica, bool lacks) { replicas_[replica].lacks_space = lacks; }
   // Passes kReplicaRemovedVerb to `submit` until the catalog has dropped the replica.  A host-only
   // node leaves that to the leader, who asks it.

@@ -263,7 +263,7 @@ void Placement::renew(raft::NodeId replica) {
 Result<const Host*> Placement::named_host(const std::string& name) const {
   const auto found = std::ranges::find(hosts_, name, &Host::name);
   if (found != hosts_.end()) return &*found;
-  return Status(Code::kNotFound, fmt::format("'{}' is not a member", name), Reason::kNotAMember);
+  return not_a_member(name);
 }
 
 Status Placement::check_quorum(const Keyspace& keyspace) const {

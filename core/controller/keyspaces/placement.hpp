@@ -31,7 +31,7 @@ class Placement {
   Placement(Catalog* catalog, std::vector<Host> hosts)
       : catalog_(*catalog), hosts_(std::move(hosts)) {}
 
-  // What the members have reported.  Whatever is unknown restricts nothing.
+  // The results of a survey.  A missing entry imposes no restriction.
   struct Findings {
     std::set<raft::NodeId> lost_replicas;         // whose files are gone
     std::set<raft::NodeId> may_stay;              // leaving replicas whose move can be cancelled

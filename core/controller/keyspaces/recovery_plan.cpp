@@ -39,17 +39,17 @@ Status check_group_is_dead(const Keyspace& keyspace, bool force, const Membershi
 
 // The log with the highest term, and then index, has every committed entry that any of the others
 // has (Raft thesis, 3.6.1).
-std::pair<uint64_t, uint64_t> log_end_of(const ReplicaInfo& replica, const Survey& survey) {
+raft::LogId log_end_of(const ReplicaInfo& replica, const Survey& survey) {
   const ReplicaProgress* progress = survey.progress_of(replica.id);
-  const raft::LogId last = progress != nullptr ? progress->last : raft::LogId{};
-  return {last.term.value, last.index.value};
+  return progress != nullptr ? progress->last : raft::LogId{};
 }
 
 std::vector<ReplicaInfo> rank_survivors(const Keyspace& keyspace, const Survey& survey) {
   const auto position = [&](const ReplicaInfo& replica) { return log_end_of(replica, survey); };
   std::vector<ReplicaInfo> survivors;
-  std::ranges::copy_if(keyspace.replicas, std::back_inserter(survivors),
-                       [&](const ReplicaInfo& replica) { return position(replica).second != 0; });
+  std::ranges::copy_if(
+      keyspace.replicas, std::back_inserter(survivors),
+      [&](const ReplicaInfo& replica) { return position(replica).index.value != 0; });
   std::ranges::stable_sort(survivors, std::greater(), position);
   return survivors;
 }

@@ -38,10 +38,6 @@ Status hosts_keyspaces(const std::string& name, size_t replicas) {
           Reason::kHostsKeyspaces};
 }
 
-Status not_a_member(const std::string& name) {
-  return {Code::kNotFound, "'" + name + "' is not a member", Reason::kNotAMember};
-}
-
 std::string removed_json(const std::string& name) {
   return nlohmann::json{{"node_id", name}, {"removed", true}}.dump();
 }
@@ -300,7 +296,6 @@ void MemberChanges::moved(ControlPtr control) {
       [shared](const Status& status) { (*shared)->finish(status.code(), status.message(), "{}"); });
 }
 
-// Fails a request whose membership edit was not made, or forwards it to the next leader.
 void MemberChanges::fail_edit(ControlPtr control, const Status& status) {
   if (status.code() == Code::kNotLeader && control->may_forward)
     return forwarder_.redirect(std::move(control));

@@ -38,6 +38,8 @@ class MemberChanges {
   void tick(uint64_t now_ms);
   // Completes forwarded cluster.remove requests that removed their recipient or this node.
   void settle_removals();
+  // Fails a request whose membership edit was not made, or forwards it to the next leader.
+  void fail_edit(ControlPtr control, const Status& status);
   void fail_all(Code code, const std::string& message);
 
   // An older leader would ignore `host_only`, and add a voter.
@@ -58,7 +60,6 @@ class MemberChanges {
   void admit(AddCall call);
   void check_moves(uint64_t now_ms);
   void probe_moves();
-  void fail_edit(ControlPtr control, const Status& status);
 
   const Context& ctx_;
   const AppliedCatalog& catalog_;

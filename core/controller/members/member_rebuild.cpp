@@ -68,9 +68,7 @@ Result<MemberRebuild::Plan> MemberRebuild::plan(const std::string& name,
                                                 const Survey& survey) const {
   if (const Admission* pending = ctx_.membership().find_admission(name)) return Plan{*pending};
   const MemberInfo* member = ctx_.membership().find_name(name);
-  if (member == nullptr) {
-    return Status(Code::kNotFound, fmt::format("'{}' is not a member", name), Reason::kNotAMember);
-  }
+  if (member == nullptr) return not_a_member(name);
   const raft::Member* role = ctx_.raft().configuration().find(member->id);
   const bool is_learner = role != nullptr && !role->voter && !role->auto_promote;
   Plan plan{{name, member->address, is_learner, {}, member->host_only}};
@@ -158,9 +156,7 @@ void MemberRebuild::replace(ControlPtr control, const Request& request, const Su
   };
   manager_.enqueue(edit, call->control->deadline_ms, [this, call](const Status& status) {
     if (status.ok()) return call->control->finish(Code::kOk, {}, call->response);
-    if (status.code() == Code::kNotLeader && call->control->may_forward)
-      return forwarder_.redirect(std::move(call->control));
-    call->control->fail(status);
+    changes_.fail_edit(std::move(call->control), status);
   });
 }
 

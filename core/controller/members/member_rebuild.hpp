@@ -7,23 +7,23 @@
 #include <vector>
 
 #include "controller/keyspaces/keyspace_verbs.hpp"
+#include "controller/members/member_changes.hpp"
 #include "node/context.hpp"
 #include "node/members/membership_manager.hpp"
 #include "node/members/peer_directory.hpp"
-#include "node/requests/forwarder.hpp"
 
 namespace kvstore::node {
 
 class MemberRebuild {
  public:
   MemberRebuild(const Context& ctx, const AppliedCatalog& catalog, const PeerDirectory& peers,
-                KeyspaceVerbs& keyspaces, MembershipManager& manager, Forwarder& forwarder)
+                KeyspaceVerbs& keyspaces, MembershipManager& manager, MemberChanges& changes)
       : ctx_(ctx),
         catalog_(catalog),
         peers_(peers),
         keyspaces_(keyspaces),
         manager_(manager),
-        forwarder_(forwarder) {}
+        changes_(changes) {}
 
   // A node without data has sent this handshake, whether or not it was accepted.
   void on_empty_node(const wire::Handshake& handshake);
@@ -59,7 +59,7 @@ class MemberRebuild {
   const PeerDirectory& peers_;
   KeyspaceVerbs& keyspaces_;
   MembershipManager& manager_;
-  Forwarder& forwarder_;
+  MemberChanges& changes_;
 
   std::map<raft::NodeId, Namesake> namesakes_;  // by the id of the member
 };

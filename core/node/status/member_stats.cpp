@@ -26,8 +26,7 @@ void MemberStats::get(ControlPtr control) {
   const std::string name = args.string("node_id");
   if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
   const MemberInfo* member = ctx_.membership().find_name(name);
-  if (member == nullptr)
-    return control->fail({Code::kNotFound, "'" + name + "' is not a member", Reason::kNotAMember});
+  if (member == nullptr) return control->fail(not_a_member(name));
   const uint64_t deadline_ms = control->deadline_ms;
   auto on_response =
       [name, call = std::shared_ptr<Control>(std::move(control))](ControlOutcome&& outcome) {

@@ -23,7 +23,7 @@ namespace {
 
 constexpr uint64_t kConversionReportMs = 2'000;
 constexpr uint64_t kSpaceCheckBytes = 1 << 20;
-// Plugins wait while the disk is full, so a conversion must give up before that.
+// Plugins wait while the disk is full, so a conversion must stop before that.
 constexpr uint64_t kSpareBytesMin = 128 << 20;
 
 // One store, and the lock of its folder.
@@ -46,10 +46,6 @@ struct SingleStore {
 dev_t device_of(const std::string& path) {
   struct stat info {};
   return ::stat(path.c_str(), &info) == 0 ? info.st_dev : 0;
-}
-
-Status for_replica(const ReplicaOptions& replica, const Status& why) {
-  return {why.code(), fmt::format("keyspace '{}': {}", replica.keyspace, why.message())};
 }
 
 }  // namespace
@@ -115,7 +111,7 @@ Status Conversion::check_stores() const {
     if (status.ok()) status = StoreOpener().claim(replica, /*is_fresh=*/false, /*restores=*/false);
     if (status.ok() && options_.old_log) status = add(replica.data_dir + "/log");
     if (status.ok() && options_.old_state) status = add(replica.data_dir + "/state");
-    if (!status.ok()) return for_replica(replica, status);
+    if (!status.ok()) return in_keyspace(replica.keyspace, status);
   }
   for (const auto& [id, replica] : replicas_) {
     const dev_t disk = device_of(replica.data_dir);
@@ -173,7 +169,7 @@ Status Conversion::stage_all() {
       return s;
     for (const auto& [id, replica] : replicas_) {
       if (Status s = journal.check_replica(id, replica, keys_); !s.ok())
-        return for_replica(replica, s);
+        return in_keyspace(replica.keyspace, s);
     }
   }
   size_t number = 0;
@@ -185,7 +181,7 @@ Status Conversion::stage_all() {
     if (status.ok() && options_.old_log) status = stage<plugin::LogStore>(replica, "log");
     if (status.ok() && options_.old_state) status = stage<plugin::StateStore>(replica, "state");
     if (status.ok()) status = mark_verified(replica.data_dir, node_->id);
-    if (!status.ok()) return for_replica(replica, status);
+    if (!status.ok()) return in_keyspace(replica.keyspace, status);
   }
   return Status();
 }

@@ -122,16 +122,15 @@ void HostedReplica::after_round(const Node& node) {
   // A leader that has its whole log sends that instead of a snapshot, so the copy stores both.
   if (node.raft().role() == raft::Role::kLeader && node.raft().log().base().index.value == 0)
     copy_bytes = 2 * data_bytes;
-  const ReplicaProgress progress{
-      applied.stored_keys,
-      applied.stored_bytes,
-      applied.index.value,
-      replica_.snapshot_bytes_received(),
-      auth_mode_of(applied),
-      node.backup_time_ms(),
-      copy_bytes,
-      node.raft().log().last(),
-      !applied.mirror || applied.mirror->role == kv::MirrorRole::kPrimary};
+  const ReplicaProgress progress{applied.stored_keys,
+                                 applied.stored_bytes,
+                                 applied.index.value,
+                                 replica_.snapshot_bytes_received(),
+                                 auth_mode_of(applied),
+                                 node.backup_time_ms(),
+                                 copy_bytes,
+                                 node.raft().log().last(),
+                                 !applied.mirror || applied.mirror->is_primary()};
   if (std::exchange(progress_, progress) != progress)
     report_([id = id_, progress](LocalReplicas& to) { to.on_progress(id, progress); });
   if (!has_view) return;

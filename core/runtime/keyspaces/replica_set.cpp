@@ -90,7 +90,7 @@ Status ReplicaSet::claim(const ProcessOptions& options, const IdentityFile& node
     if (keyspace == nullptr) continue;
     Status status = read_holdings(folder).status();
     if (status.ok()) status = StoreOpener().claim(options_for(*keyspace, id), false, false);
-    if (!status.ok()) return in_keyspace(*keyspace, status);
+    if (!status.ok()) return in_keyspace(keyspace->name, status);
   }
   std::lock_guard lock(mutex_);
   catalog_ = files->record.catalog;
@@ -109,7 +109,7 @@ Status ReplicaSet::open() {
     const Keyspace* keyspace = recorded_keyspace(hosting_->record(), id);
     if (keyspace == nullptr) continue;
     if (Status s = shared_log_->check_replica(id, options_for(*keyspace, id), *keys_); !s.ok())
-      return in_keyspace(*keyspace, s);
+      return in_keyspace(keyspace->name, s);
   }
   return Status();
 }

@@ -86,7 +86,6 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   Status destroy(raft::NodeId replica) override;
   void on_lost(const Keyspace& keyspace, raft::NodeId replica) override;
 
-  static Status in_keyspace(const Keyspace& keyspace, const Status& status);
   void report(std::function<void(LocalReplicas&)> change);
   void deliver();
   void run();

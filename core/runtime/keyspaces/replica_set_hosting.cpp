@@ -24,12 +24,6 @@ bool restores(const Keyspace& keyspace, raft::NodeId replica) {
 
 }  // namespace
 
-Status ReplicaSet::in_keyspace(const Keyspace& keyspace, const Status& status) {
-  if (status.ok()) return status;
-  return {status.code(), fmt::format("keyspace '{}': {}", keyspace.name, status.message()),
-          status.reason()};
-}
-
 void ReplicaSet::run() {
   pthread_setname_np(pthread_self(), "kvs-keyspaces");
   while (true) {
@@ -100,7 +94,7 @@ Status ReplicaSet::make_room() {
   return {Code::kBusy, "clients still use a deleted replica, whose place this one needs"};
 }
 
-// A restore gives up before it reaches the reserve.  There, the other keyspaces would refuse puts
+// A restore stops before it reaches the reserve.  There, the other keyspaces would refuse puts
 // and drop their history, and on a full disk this thread would wait forever.  `backup` is empty in
 // a recovery.
 Status ReplicaSet::may_restore(raft::NodeId replica, const std::string& backup,
@@ -168,7 +162,7 @@ Status ReplicaSet::save(const HostingRecord& record) {
 Status ReplicaSet::create(const Keyspace& keyspace, raft::NodeId replica) {
   Status status = make_room();
   if (status.ok()) status = mark_has_hosted_();
-  if (!status.ok()) return in_keyspace(keyspace, status);
+  if (!status.ok()) return in_keyspace(keyspace.name, status);
   const Keyspace* predecessor = hosting_->record().catalog->predecessor(keyspace.name);
   if (predecessor != nullptr && restores(keyspace, replica))
     return recover(keyspace, replica, *predecessor);
@@ -188,7 +182,7 @@ Status ReplicaSet::create(const Keyspace& keyspace, raft::NodeId replica) {
                           std::bind_front(&ReplicaSet::may_restore, this, replica, backup)});
   if (status.ok()) used_backup_ = backup;
   if (status.code() == Code::kInvalid) failed_restores_[replica] = status.message();
-  return in_keyspace(keyspace, status);
+  return in_keyspace(keyspace.name, status);
 }
 
 Status ReplicaSet::recover(const Keyspace& keyspace, raft::NodeId replica,
@@ -201,7 +195,8 @@ Status ReplicaSet::recover(const Keyspace& keyspace, raft::NodeId replica,
   if (closing_.contains(source)) {
     lacks_room_ = true;
     return in_keyspace(
-        keyspace, {Code::kBusy, "the recovery waits for clients that still use the old replica"});
+        keyspace.name,
+        {Code::kBusy, "the recovery waits for clients that still use the old replica"});
   }
   std::unique_lock lock(mutex_);
   const Survivor survivor{predecessor, source, options_for(predecessor, source), topology_->self};
@@ -231,7 +226,7 @@ Replica::Process ReplicaSet::shared_process() {
 
 Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
   const Keyspace& keyspace = *catalog->keyspace_of(id);
-  if (Status s = make_room(); !s.ok()) return in_keyspace(keyspace, s);
+  if (Status s = make_room(); !s.ok()) return in_keyspace(keyspace.name, s);
   if (Status s = open_shared_log(); !s.ok()) return s;
   std::unique_lock lock(mutex_);
   auto first = std::make_shared<Topology>(*topology_);
@@ -254,7 +249,7 @@ Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
     close_unused(/*waits=*/false);
     lock.lock();
     has_work_ = false;  // the next attempt waits for kHostingRetry
-    return in_keyspace(keyspace, s);
+    return in_keyspace(keyspace.name, s);
   }
   KVS_LOG(kInfo, "keyspace", "keyspace={} started in {}", keyspace.name, replica->folder());
   has_replicas_ = true;
