@@ -339,6 +339,13 @@ int serve(const CommandLine& line, node::runtime::ProcessOptions options, tls::S
   return exit_code;
 }
 
+// Keeps the line in order with the log, which another thread writes.
+void print_result(const std::string& text) {
+  flush_log();
+  std::puts(text.c_str());
+  std::fflush(stdout);
+}
+
 // Prints the configuration, including default plugin options if the plugins can be loaded.
 int print_config(Config config, Loader* loader) {
   Result<std::vector<PluginOptions>> plugins = plugin_options(&config, loader);
@@ -388,14 +395,13 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
   if (line.action == Action::kSalvage) {
     status = salvage(std::move(*options), line.salvage_file);
     if (!status.ok()) return report_error(status.message(), exit_code_of(status, line));
-    std::printf("saved %s\n", line.salvage_file.c_str());
+    print_result("saved " + line.salvage_file);
     return 0;
   }
   if (!opens_data) {
     if (Status s = check_etcd_data(config); !s.ok())
       return report_error("no setting is wrong, but " + s.message(), 1);
-    std::printf("the configuration is valid\n");
-    std::fflush(stdout);
+    print_result("the configuration is valid");
     for (const EngineChange& change : changes) report_error(change.describe(config), 0);
     return 0;
   }

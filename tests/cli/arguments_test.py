@@ -83,3 +83,10 @@ def test_a_port_without_a_host():
         for line, code in ((f"mirror status --to {port}", 2), (f"backup run --to b --metrics {port}", 5)):
             cli(line, code)
             assert "the host is missing" in cli.err, (line, cli.err)
+
+
+def test_the_result_of_a_check_follows_its_warnings():
+    for _ in range(20):
+        output = subprocess.check_output([BUILD.resolve() / "bin/kvstore-etcd", "--check-config", "--snapshot-count=5"],
+                                         stderr=subprocess.STDOUT, text=True)
+        assert "has no effect" in output and output.endswith("the configuration is valid\n"), output
