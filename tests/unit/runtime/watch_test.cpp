@@ -213,6 +213,7 @@ TEST_CASE_FIXTURE(Fixture, "progress is reported automatically") {
 
 TEST_CASE_FIXTURE(Fixture, "more than 10,000 watches report progress on request") {
   start();
+  put("k", "v");  // until a new node serves, it lets only a few hundred calls wait
   std::deque<Watching> watches;
   for (int i = 0; i < 12'000; ++i)
     REQUIRE(watches.emplace_back(&node).open("quiet" + std::to_string(i), 0, 1) == KVS_OK);
