@@ -260,7 +260,9 @@ void Log::compact(const kvs_log_id& upto) {
   remove_dead_segments();
   // The active segment cannot be removed, and a nearly full disk may get no writes that fill it.
   const uint64_t free = sdk::free_bytes(path_);
-  if (free < kEarlyCloseBytesMin || tail_end() < std::max(kEarlyCloseBytesMin, free / 16)) return;
+  if (free < kEarlyCloseBytesMin ||
+      tail_end() < std::max(kEarlyCloseBytesMin, garbage_share_.bytes_max(free)))
+    return;
   begin_segment();
   remove_dead_segments();
 }

@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include <kvstore/sdk/garbage_share.hpp>
 #include <kvstore/sdk/log_table.hpp>
 
 #include "contents.hpp"
@@ -49,6 +50,7 @@ class Log {
   const std::string path_;
   const uint64_t segment_bytes_;
   sdk::FailureLatch& latch_;
+  sdk::GarbageShare garbage_share_;
   uint64_t log_id_ = 0;
   SyncedMark synced_;
   uint64_t average_frame_bytes_ = 0;  // only the writer uses it

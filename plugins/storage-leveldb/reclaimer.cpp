@@ -112,7 +112,8 @@ bool Reclaimer::due(uint64_t stored_bytes) {
     return true;
   // Deletions take space until they are reclaimed, so a nearly full disk cannot wait for many.
   if (scarce && garbage >= std::max(kScarceGarbageBytesMin, free_bytes / 8)) return true;
-  return garbage >= std::max(kGarbageBytesMin, stored_bytes / 4) && (scarce || quiet);
+  const uint64_t ignored = std::min(kGarbageBytesMin, space_->ignored_garbage_bytes());
+  return garbage >= std::max(ignored, stored_bytes / 4) && (scarce || quiet);
 }
 
 void Reclaimer::reclaim(const std::vector<Written::Range>& ranges, bool many) {

@@ -12,6 +12,8 @@
 #include <cstdint>
 #include <string>
 
+#include <kvstore/sdk/garbage_share.hpp>
+
 #include <leveldb/cache.h>
 #include <leveldb/db.h>
 
@@ -29,6 +31,8 @@ class SpaceBudget {
   void measure();
 
   uint64_t free_bytes() const { return free_bytes_; }
+  // The garbage that the tables may keep however small they are.  The value files may keep as much.
+  uint64_t ignored_garbage_bytes() const { return garbage_share_.bytes_max(free_bytes_); }
   // The size at which a memtable should be stored: write_buffer_bytes, or less on a full disk.
   uint64_t memtable_bytes_max() const;
   // The space for the memtables, for `buffered` further bytes, and for the largest compaction.
@@ -39,6 +43,7 @@ class SpaceBudget {
   const leveldb::Cache* const cache_;
   const std::string dir_;
   const Options options_;
+  sdk::GarbageShare garbage_share_;
 
   std::atomic<uint64_t> free_bytes_{0};
   std::atomic<uint64_t> memtable_bytes_{0};

@@ -51,6 +51,10 @@ uint64_t room_in(const Database& db) {
   return free_bytes - std::min(free_bytes, db.space().needed_bytes(0) + kSpareBytes);
 }
 
+uint64_t ignored_bytes(const Database& db) {
+  return std::min(kIgnoredBytes, db.space().ignored_garbage_bytes());
+}
+
 }  // namespace
 
 ValueCollector::ValueCollector(WriteBack* state, sdk::FailureLatch* latch)
@@ -160,7 +164,7 @@ void ValueCollector::check(bool is_awaited) {
     const uint64_t free_bytes = layers.db->space().free_bytes();
     is_dormant_ =
         quiet_checks_ >= kQuietIntervals && layers.values->bytes() == 0 && removed_.empty();
-    if (layers.values->bytes() <= std::min(kIgnoredBytes, free_bytes / 16)) return;
+    if (layers.values->bytes() <= ignored_bytes(*layers.db)) return;
     now = {layers.db.get(), layers.sequence, quiet_checks_ >= kQuietIntervals,
            free_bytes < std::max(kScarceBytes, layers.values->bytes() / 8)};
   }
@@ -258,8 +262,9 @@ std::set<uint64_t> ValueCollector::choose(const Usages& usages, const Conditions
   const std::shared_ptr<const Database> db = state_.current().db;
   const uint64_t free_bytes = db->space().free_bytes();
   const uint64_t allowed =
-      is_quiet ? std::min(std::max(live_bytes_ / kGainFraction, kIgnoredBytes), free_bytes / 16)
-               : std::min(std::max(live_bytes_ / 4 * 3, kIgnoredBytes), free_bytes / 4);
+      is_quiet
+          ? std::min(std::max(live_bytes_ / kGainFraction, ignored_bytes(*db)), free_bytes / 16)
+          : std::min(std::max(live_bytes_ / 4 * 3, kIgnoredBytes), free_bytes / 4);
   const uint64_t room = room_in(*db);
   std::set<uint64_t> chosen;
   uint64_t moving = 0;

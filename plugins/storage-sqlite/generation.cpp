@@ -225,17 +225,17 @@ void Generation::sync() {
     writer_->set_full_sync(true);
     writer_->transact([&] { put_meta(put_mark_, kSyncRow, ++syncs_, 0, {}); });
   }
-  // Truncate the write-ahead file early if it is larger than the free disk space.
-  const bool scarce = sdk::free_bytes(path_) < file_bytes("-wal");
-  checkpoint(shrink() || scarce);
+  // Truncate the write-ahead file early if it takes much of the free disk space.
+  const uint64_t kept_bytes_max = garbage_share_.bytes_max(sdk::free_bytes(path_));
+  checkpoint(shrink(kept_bytes_max) || file_bytes("-wal") > kept_bytes_max);
 }
 
 // Releases free pages in small steps, so that no write waits long.  Returns true if it did any
 // work.
-bool Generation::shrink() {
+bool Generation::shrink(uint64_t kept_bytes_max) {
   for (bool any = false;; any = true) {
     std::lock_guard lock(writer_mutex_);
-    if (!writer_->shrink(kShrinkPages)) return any;
+    if (!writer_->shrink(kShrinkPages, kept_bytes_max)) return any;
     measure();
   }
 }

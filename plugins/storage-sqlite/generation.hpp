@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include <kvstore/sdk/garbage_share.hpp>
 #include <kvstore/sdk/generations.hpp>
 #include <kvstore/sdk/state_table.hpp>
 
@@ -80,12 +81,13 @@ class Generation {
   void apply(const kvs_kv_op& op);
   void put_applied(const sdk::Batch& batch);
   void measure();
-  bool shrink();
+  bool shrink(uint64_t kept_bytes_max);
   void checkpoint(bool empty_file);
 
   sdk::GenerationDir dir_;
   const std::string path_;
   const Options options_;
+  sdk::GarbageShare garbage_share_;
 
   std::mutex writer_mutex_;  // guards the writer connection and its statements
   std::unique_ptr<Connection> writer_;

@@ -6,6 +6,7 @@
 #include <mutex>
 #include <string>
 
+#include <kvstore/sdk/garbage_share.hpp>
 #include <kvstore/sdk/log_table.hpp>
 
 #include "open_mark.hpp"
@@ -45,6 +46,7 @@ class Log {
  private:
   void open_database(bool create);
   void recover();
+  uint64_t file_bytes(const char* suffix) const;
   // Returns the term of the base or of an entry, which must exist.
   void store_hard_state(const kvs_hard_state& hard);
   void store_base(const kvs_log_id& base);
@@ -55,6 +57,7 @@ class Log {
 
   const Options options_;
   sdk::FailureLatch& latch_;
+  sdk::GarbageShare garbage_share_;
   std::string db_dir_;
 
   std::unique_ptr<Connection> writer_;

@@ -264,10 +264,12 @@ uint64_t Connection::pragma(const char* name) {
   return statement.step() ? statement.number(0) : 0;
 }
 
-bool Connection::shrink(uint64_t pages_max) {
+bool Connection::shrink(uint64_t pages_max, uint64_t kept_bytes_max) {
   if (pragma("auto_vacuum") == 0) return false;  // can be enabled only in a new database
   const uint64_t free = pragma("freelist_count");
-  if (free * pragma("page_size") < kFreeBytesMin || free < pragma("page_count") / 4) return false;
+  if (free * pragma("page_size") < std::min(kFreeBytesMin, kept_bytes_max) ||
+      free < pragma("page_count") / 4)
+    return false;
   const std::string vacuum = "PRAGMA incremental_vacuum(" + std::to_string(pages_max) + ")";
   const int code = sqlite3_exec(db_, vacuum.c_str(), nullptr, nullptr, nullptr);
   // Moving pages needs space, too.  On a full disk the vacuum is rolled back, and retried later.

@@ -91,8 +91,9 @@ class Connection {
   // failed sync, the kernel considers unwritten pages clean.  Call it before the first statement.
   void rewrite_wal() const;
   // Releases up to `pages_max` free pages if at least a quarter of the database is free.  Returns
-  // false if it did nothing.  The file shrinks at the next checkpoint.
-  bool shrink(uint64_t pages_max);
+  // false if it did nothing.  The file shrinks at the next checkpoint.  A few free pages are kept
+  // for reuse, but no more than `kept_bytes_max`.
+  bool shrink(uint64_t pages_max, uint64_t kept_bytes_max);
   [[noreturn]] void fail(int code, const char* what);
   uint64_t pragma(const char* name);
   sqlite3* raw() { return db_; }
