@@ -1,5 +1,6 @@
 #include "runtime/server.hpp"
 
+#include <algorithm>
 #include <atomic>
 #include <mutex>
 
@@ -109,7 +110,8 @@ struct Server::Impl {
 Status Server::Impl::start() {
   Status s = start_parts();
   if (s.code() != Code::kCorrupt || s.reason() == Reason::kMarkedDamaged) return s;
-  return {Code::kCorrupt, s.message() + "; " + rebuild_advice(options.data_dir)};
+  return {Code::kCorrupt,
+          s.message() + "; " + damage_advice(options.data_dir, s.message(), salvages)};
 }
 
 Status Server::Impl::start_parts() {
@@ -153,9 +155,8 @@ Status Server::Impl::start_parts() {
       std::bind_front(&Impl::on_disk_use, this));
   // The state may lag far behind the log, and stale reads and snapshots would show that.
   wait_until(salvages ? UINT32_MAX : kReplayWaitMs, [this] {
-    bool has_replayed = true;
-    each_replica([&](Replica& one) { has_replayed = has_replayed && one.has_replayed(); });
-    return failed || has_replayed;
+    return failed || (replica.has_replayed() &&
+                      std::ranges::all_of(hosted.running(), &HostedReplica::has_replay_ended));
   });
   bool must_stop = false;
   hosted.check_catalog([&] {
@@ -404,9 +405,9 @@ void Server::Impl::fatal(const Status& why) {
   if (first) each_replica([&why](Replica& one) { one.fail(why); });
   if (why.code() == Code::kCorrupt && !damaged.exchange(true)) {
     KVS_LOG(kError, "server", "{} is damaged: {}; {}", options.data_dir, why.message(),
-            rebuild_advice(options.data_dir));
-    mark_damaged(options.data_dir, why);
+            damage_advice(options.data_dir, why.message(), salvages));
   }
+  if (why.code() == Code::kCorrupt) mark_damaged(options.data_dir, why);
   if (first && options.on_fatal) options.on_fatal(why);
 }
 

@@ -7,11 +7,10 @@ import hashlib
 import re
 import secrets
 import shutil
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import MIB, TIMEOUT, Cluster, equal, wait_for
-from spaces import create, encrypted_node, ok, turn_auth_on
+from harness import MIB, Cluster, equal, wait_for
+from spaces import create, encrypted_node, ok, refused_start, turn_auth_on
 
 NAMES = ["a", "b", "c", "d"]
 
@@ -39,13 +38,6 @@ def journal_bytes(node):
 def files_of(node):
     return {path: path.is_file() and hashlib.sha256(path.read_bytes()).digest()
             for path in node.data_dir.rglob("*")}
-
-
-def refused_start(node):
-    done = subprocess.run(list(map(str, node.command())), capture_output=True, text=True,
-                          timeout=TIMEOUT, check=False)
-    assert done.returncode == 1, done
-    return done.stderr
 
 
 def create_all(node):

@@ -64,6 +64,13 @@ def client(*arguments, **named):
     return done.stderr if done.returncode else done.stdout
 
 
+def refused_start(node):
+    done = subprocess.run(list(map(str, node.command())), capture_output=True, text=True,
+                          timeout=TIMEOUT, check=False)
+    assert done.returncode == 1, done
+    return done.stderr
+
+
 def turn_auth_on(cluster):
     ok(cluster[0], "PUT", "/auth/roles/root", {})
     ok(cluster[0], "PUT", "/auth/users/root", {"roles": ["root"], "password": "secret"})

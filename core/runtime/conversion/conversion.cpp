@@ -168,8 +168,8 @@ Status Conversion::stage_all() {
     if (Status s = journal.open(home_, keys_, /*may_create=*/false, [](const Status&) {}); !s.ok())
       return s;
     for (const auto& [id, replica] : replicas_) {
-      if (Status s = journal.check_replica(id, replica, keys_); !s.ok())
-        return in_keyspace(replica.keyspace, s);
+      const auto refuse = std::bind_front(in_keyspace, replica.keyspace);
+      if (Status s = journal.check_replica(id, replica, keys_, refuse); !s.ok()) return s;
     }
   }
   size_t number = 0;

@@ -1,9 +1,11 @@
 #include "runtime/data_dir/damage_mark.hpp"
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <fstream>
-#include <iterator>
+#include <mutex>
+#include <vector>
 
 #include <fcntl.h>
 #include <fmt/format.h>
@@ -31,6 +33,44 @@ void copy_tree(const fs::path& from, const fs::path& to) {
   fs::create_directory(to);
   for (const fs::directory_entry& entry : fs::directory_iterator(from))
     copy_tree(entry, to / entry.path().filename());
+}
+
+// Returns the prefix that in_keyspace() gave to `cause`, or "" if it concerns the whole node.
+std::string scope_of(const std::string& cause) {
+  return cause.starts_with("keyspace '") ? cause.substr(0, cause.find(':') + 2) : "";
+}
+
+// Returns the lines of the mark, or none if there is no mark.
+Result<std::vector<std::string>> read_causes(const std::string& data_dir) {
+  const std::string path = data_dir + "/" + kDamageMarkName;
+  std::vector<std::string> causes;
+  errno = 0;
+  std::ifstream in(path);
+  if (!in.is_open()) {
+    if (errno == ENOENT) return causes;
+    return Status(Code::kIo, fmt::format("cannot read {}: {}", path, std::strerror(errno)));
+  }
+  for (std::string line; std::getline(in, line);) {
+    if (!line.empty()) causes.push_back(line);
+  }
+  if (causes.empty()) causes.emplace_back("for an unknown reason");
+  return causes;
+}
+
+// Keeps only the first damage in each scope, because later errors usually follow from it.
+Status add_cause(const std::string& data_dir, std::string cause) {
+  static std::mutex mutex;
+  const std::lock_guard lock(mutex);
+  const Result<std::vector<std::string>> causes = read_causes(data_dir);
+  if (!causes) return causes.status();
+  std::ranges::replace(cause, '\n', ' ');
+  std::string text;
+  for (const std::string& known : *causes) {
+    if (known == cause || (known != kSalvagedText && scope_of(known) == scope_of(cause)))
+      return Status();
+    text += known + "\n";
+  }
+  return write_durable_file(data_dir, kDamageMarkName, text + cause + "\n");
 }
 
 }  // namespace
@@ -65,36 +105,51 @@ Status copy_for_salvage(const fs::path& from, const fs::path& to) {
 }
 
 Status mark_salvaged(const std::string& data_dir) {
-  return write_durable_file(data_dir, kDamageMarkName, std::string(kSalvagedText) + "\n");
+  return add_cause(data_dir, kSalvagedText);
 }
 
 void mark_damaged(const std::string& data_dir, const Status& why) {
-  Status written = write_durable_file(data_dir, kDamageMarkName, why.message() + "\n");
+  Status written = add_cause(data_dir, why.message());
   if (!written.ok())
     KVS_LOG(kError, "server", "cannot mark the data directory as damaged: {}", written.message());
 }
 
 Status check_not_damaged(const std::string& data_dir, bool salvages) {
-  errno = 0;
-  std::ifstream in(data_dir + "/" + kDamageMarkName);
-  if (!in.is_open()) {
-    if (errno == ENOENT) return Status();
-    return {Code::kIo,
-            fmt::format("cannot read {}/{}: {}", data_dir, kDamageMarkName, std::strerror(errno))};
-  }
-  std::string why(std::istreambuf_iterator<char>(in), {});
-  while (!why.empty() && why.back() == '\n') why.pop_back();
-  if (why == kSalvagedText) {
-    if (salvages) return Status();
+  const Result<std::vector<std::string>> causes = read_causes(data_dir);
+  if (!causes) return causes.status();
+  const auto of_node = std::ranges::find_if(*causes, [](const std::string& cause) {
+    return cause != kSalvagedText && scope_of(cause).empty();
+  });
+  const bool can_salvage = of_node == causes->end();
+  if (causes->empty() || (salvages && can_salvage)) return Status();
+  if (can_salvage && std::ranges::count(*causes, kSalvagedText) != 0) {
     return {Code::kCorrupt,
             fmt::format("{0} cannot rejoin its cluster, because {1}. To save a snapshot, create "
                         "{0}/SALVAGE again; to reuse the node, empty the directory",
-                        data_dir, why),
+                        data_dir, kSalvagedText),
             Reason::kMarkedDamaged};
   }
+  const std::string& why = can_salvage ? causes->front() : *of_node;
   return {Code::kCorrupt,
-          fmt::format("{} was found damaged ({}); {}", data_dir, why, rebuild_advice(data_dir)),
+          fmt::format("{} was found damaged ({}); {}", data_dir, why,
+                      damage_advice(data_dir, why, salvages)),
           Reason::kMarkedDamaged};
+}
+
+Status check_keyspace_not_damaged(const std::string& data_dir, const std::string& keyspace) {
+  const Result<std::vector<std::string>> causes = read_causes(data_dir);
+  if (!causes) return causes.status();
+  const std::string scope = fmt::format("keyspace '{}': ", keyspace);
+  const auto found = std::ranges::find(*causes, scope, scope_of);
+  if (found == causes->end()) return Status();
+  return corrupt(
+      fmt::format("{}/{} lists it: {}", data_dir, kDamageMarkName, found->substr(scope.size())));
+}
+
+std::string damage_advice(const std::string& data_dir, const std::string& cause, bool salvages) {
+  if (salvages) return "try another node";  // there may be no peers left to rebuild it from
+  if (scope_of(cause).empty()) return rebuild_advice(data_dir);
+  return rebuild_advice(data_dir) + ". Its other keyspaces can be salvaged: see docs/keyspaces.md";
 }
 
 std::string rebuild_advice(const std::string& data_dir) {

@@ -1,5 +1,8 @@
 // Marks a data directory that was found damaged at run time, so that it is never used again.
 // Otherwise the node would vote and serve as if it still had data that may be lost.
+//
+// The file DAMAGED has one cause on each line. A line that begins with "keyspace 'NAME': ", as from
+// in_keyspace(), concerns only that replica.
 #pragma once
 
 #include <filesystem>
@@ -9,7 +12,7 @@
 
 namespace kvstore::node::runtime {
 
-// Writes the reason to the file DAMAGED in the directory. Best effort: the disk may have failed.
+// Adds the reason to the file DAMAGED in the directory. Best effort: the disk may have failed.
 void mark_damaged(const std::string& data_dir, const Status& why);
 
 // Returns true if the operator has created the file SALVAGE. The node then applies its whole log,
@@ -21,10 +24,15 @@ Status copy_for_salvage(const std::filesystem::path& from, const std::filesystem
 // Marks the directory so that it starts only with that file. Earlier versions refuse it too.
 Status mark_salvaged(const std::string& data_dir);
 
-// CORRUPT (kMarkedDamaged) with the cause and the remedy when the directory is marked.
+// CORRUPT (kMarkedDamaged) with the cause and the remedy when the directory is marked. A
+// salvage is allowed if only keyspaces other than `default` are damaged.
 Status check_not_damaged(const std::string& data_dir, bool salvages = false);
+// CORRUPT if the mark names this keyspace.
+Status check_keyspace_not_damaged(const std::string& data_dir, const std::string& keyspace);
 
 // Returns instructions for the operator of a damaged directory.
 std::string rebuild_advice(const std::string& data_dir);
+// The same, fitted to the cause, and to whether the node is being salvaged.
+std::string damage_advice(const std::string& data_dir, const std::string& cause, bool salvages);
 
 }  // namespace kvstore::node::runtime

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/log.hpp"
 #include "base/log_scope.hpp"
 #include "kv/mirror/state.hpp"
 #include "runtime/clock.hpp"
@@ -31,6 +32,11 @@ ReplicaOptions replica_options(const ReplicaOptions& home, const Keyspace& keysp
   return options;
 }
 
+void log_not_salvaged(const std::string& keyspace, const Status& why) {
+  KVS_LOG(kError, "keyspace", "keyspace '{}' cannot be salvaged on this node: {}", keyspace,
+          why.message());
+}
+
 HostedReplica::HostedReplica(const Replica::Process& process, ReplicaOptions options,
                              raft::NodeId id, const TopologyPtr& topology, Report report)
     : options_(std::move(options)),
@@ -51,6 +57,7 @@ Replica::Process HostedReplica::adapt(Replica::Process process) {
   process.options = &options_;
   process.peer_metrics = nullptr;
   process.stop_step = &stop_step_;
+  process.fatal = std::bind_front(&HostedReplica::on_fatal, this, process.fatal);
   process.on_view = std::bind_front(&HostedReplica::on_view, this);
   process.save_identity = [](const Identity&) { return Status(); };  // the catalog has it
   process.after_round = std::bind_front(&HostedReplica::after_round, this);
@@ -60,6 +67,7 @@ Replica::Process HostedReplica::adapt(Replica::Process process) {
 Status HostedReplica::start(const KeyringFile& keys, const std::vector<ApiUse>& apis,
                             bool salvages) {
   const LogScope scope(&options_.keyspace);
+  salvages_ = salvages;
   Status status = replica_.claim(/*is_fresh=*/false, /*restores=*/false);
   if (status.ok()) status = replica_.open(keys);
   if (status.ok())
@@ -98,6 +106,15 @@ void HostedReplica::on_disk_use(uint64_t free_bytes, uint64_t needed_bytes, bool
     disk_use_.used_bytes = {used_bytes_of(folder() + "/log"), used_bytes_of(folder() + "/state")};
   state_bytes_ = disk_use_.used_bytes[1];
   replica_.on_disk_use(disk_use_, needed_bytes, is_low);
+}
+
+void HostedReplica::on_fatal(const FatalFn& stop_process, const Status& why) {
+  if (!salvages_) return stop_process(in_keyspace(options_.keyspace, why));
+  std::call_once(first_failure_, [&] {
+    log_not_salvaged(options_.keyspace, why);
+    failure_ = why;
+    has_failed_ = true;
+  });
 }
 
 void HostedReplica::on_view(const NodeView& view) {

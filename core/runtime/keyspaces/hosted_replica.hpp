@@ -9,6 +9,7 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
@@ -22,6 +23,8 @@ namespace kvstore::node::runtime {
 ReplicaOptions replica_options(const ReplicaOptions& home, const Keyspace& keyspace,
                                const std::string& folder);
 
+void log_not_salvaged(const std::string& keyspace, const Status& why);
+
 class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
  public:
   using Frames = std::vector<std::pair<raft::NodeId, wire::ReplicaFrame>>;  // with their nodes
@@ -34,6 +37,7 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
                 const TopologyPtr& topology, Report report);
   ~HostedReplica();
 
+  // With `salvages`, a later failure stops only this replica, and not the process.
   Status start(const KeyringFile& keys, const std::vector<ApiUse>& apis, bool salvages);
   // Fails its requests with `why`, now and later.  Its threads go on, because a completion must not
   // run inside its call.
@@ -45,7 +49,10 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
   const std::string& folder() const { return options_.data_dir; }
   Replica& replica() { return replica_; }
   // See serves_requests().
-  bool serves() const { return serves_.load(); }
+  bool serves() const { return serves_.load() && !has_failed_.load(); }
+  // The first failure during a salvage, or OK.
+  Status failure() const { return has_failed_.load() ? failure_ : Status(); }
+  bool has_replay_ended() const { return has_failed_.load() || replica_.has_replayed(); }
   const kvs_engine* table(size_t api) const { return frontends_[api]->table(); }
 
   void on_topology(TopologyPtr topology);
@@ -56,6 +63,7 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
 
  private:
   Replica::Process adapt(Replica::Process process);
+  void on_fatal(const FatalFn& stop_process, const Status& why);
   void on_view(const NodeView& view);
   void after_round(const Node& node);
 
@@ -63,6 +71,10 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
   const raft::NodeId id_;
   const Report report_;
   std::atomic<const char*> stop_step_{""};
+  bool salvages_ = false;
+  std::once_flag first_failure_;
+  Status failure_;  // is set before has_failed_
+  std::atomic<bool> has_failed_{false};
   std::atomic<bool> serves_{false};
   std::atomic<uint64_t> state_bytes_{0};     // on the disk
   std::optional<NodeView> unreported_;       // [raft-thread]

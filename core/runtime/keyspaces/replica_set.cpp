@@ -9,6 +9,7 @@
 #include "base/log.hpp"
 #include "plugin/slice.hpp"
 #include "runtime/clock.hpp"
+#include "runtime/data_dir/damage_mark.hpp"
 #include "runtime/data_dir/holdings_file.hpp"
 #include "runtime/keyspaces/survivor.hpp"
 
@@ -88,9 +89,10 @@ Status ReplicaSet::claim(const ProcessOptions& options, const IdentityFile& node
     on_disk.insert(id);
     const Keyspace* keyspace = recorded_keyspace(files->record, id);
     if (keyspace == nullptr) continue;
-    Status status = read_holdings(folder).status();
+    Status status = check_keyspace_not_damaged(options_.data_dir, keyspace->name);
+    if (status.ok()) status = read_holdings(folder).status();
     if (status.ok()) status = StoreOpener().claim(options_for(*keyspace, id), false, false);
-    if (!status.ok()) return in_keyspace(keyspace->name, status);
+    if (Status s = omit_if_damaged(*keyspace, id, status); !s.ok()) return s;
   }
   std::lock_guard lock(mutex_);
   catalog_ = files->record.catalog;
@@ -107,10 +109,24 @@ Status ReplicaSet::open() {
   // No replica may start before all are checked: it could lack writes, and make new ones.
   for (const auto& [id, folder] : folders_) {
     const Keyspace* keyspace = recorded_keyspace(hosting_->record(), id);
-    if (keyspace == nullptr) continue;
-    if (Status s = shared_log_->check_replica(id, options_for(*keyspace, id), *keys_); !s.ok())
-      return in_keyspace(keyspace->name, s);
+    if (keyspace == nullptr || omitted_.contains(id)) continue;
+    const auto omit = [&, replica = id](const Status& why) {
+      return omit_if_damaged(*keyspace, replica, why);
+    };
+    if (Status s = shared_log_->check_replica(id, options_for(*keyspace, id), *keys_, omit);
+        !s.ok())
+      return s;
   }
+  return Status();
+}
+
+Status ReplicaSet::omit_if_damaged(const Keyspace& keyspace, raft::NodeId replica,
+                                   const Status& outcome) {
+  const Code code = outcome.code();
+  const bool is_damaged = code == Code::kCorrupt || code == Code::kNotFound || code == Code::kIo;
+  if (!salvages_ || !is_damaged) return in_keyspace(keyspace.name, outcome);
+  log_not_salvaged(keyspace.name, outcome);
+  omitted_.insert(replica);
   return Status();
 }
 
@@ -206,6 +222,13 @@ Result<ReplicaSet::ReplicaPtr> ReplicaSet::serving(Bytes name, uint64_t group) c
                   Reason::kKeyspaceNotFound);
   }
   if (ReplicaPtr replica = find_serving(*keyspace)) return replica;
+  if (salvages_) {
+    return Status(
+        Code::kUnreachable,
+        fmt::format(
+            "the keyspace '{}' cannot be salvaged on this node: see its log, and try another node",
+            name));
+  }
   return not_hosted(*keyspace, options_.name);
 }
 

@@ -87,6 +87,8 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   void on_lost(const Keyspace& keyspace, raft::NodeId replica) override;
 
   void report(std::function<void(LocalReplicas&)> change);
+  // Handles the outcome of a step in starting a replica.  A salvage goes on without a damaged one.
+  Status omit_if_damaged(const Keyspace& keyspace, raft::NodeId replica, const Status& outcome);
   void deliver();
   void run();
   // Returns an error only if the node must stop.
@@ -125,10 +127,11 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   std::string used_backup_;        // is deleted once the replica is recorded
   std::map<raft::NodeId, std::string> failed_restores_;  // with their causes
   bool salvages_ = false;
-  bool keeps_catalog_ = false;  // see prefer_survivors()
-  bool lacks_journal_ = false;  // which only a salvage tolerates
-  std::string last_problem_;    // as logged
-  bool lacks_room_ = false;     // in this pass of follow_catalog()
+  std::set<raft::NodeId> omitted_;  // see omit_if_damaged()
+  bool keeps_catalog_ = false;      // see prefer_survivors()
+  bool lacks_journal_ = false;      // which only a salvage tolerates
+  std::string last_problem_;        // as logged
+  bool lacks_room_ = false;         // in this pass of follow_catalog()
   bool must_repeat_ = false;
   bool is_starting_ = true;  // on the server's thread
   std::thread thread_;

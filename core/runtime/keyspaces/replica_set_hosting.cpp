@@ -225,6 +225,7 @@ Replica::Process ReplicaSet::shared_process() {
 }
 
 Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
+  if (omitted_.contains(id)) return Status();
   const Keyspace& keyspace = *catalog->keyspace_of(id);
   if (Status s = make_room(); !s.ok()) return in_keyspace(keyspace.name, s);
   if (Status s = open_shared_log(); !s.ok()) return s;
@@ -249,7 +250,7 @@ Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
     close_unused(/*waits=*/false);
     lock.lock();
     has_work_ = false;  // the next attempt waits for kHostingRetry
-    return in_keyspace(keyspace.name, s);
+    return omit_if_damaged(keyspace, id, s);
   }
   KVS_LOG(kInfo, "keyspace", "keyspace={} started in {}", keyspace.name, replica->folder());
   has_replicas_ = true;

@@ -29,13 +29,19 @@ Status SharedLog::open(ReplicaOptions options, const KeyringFile& keys, bool may
 }
 
 Status SharedLog::check_replica(raft::NodeId replica, const ReplicaOptions& options,
-                                const KeyringFile& keys) const {
+                                const KeyringFile& keys,
+                                FunctionRef<Status(const Status&)> on_unreadable) const {
   if (!journal_.has_records(replica)) return Status();
   StoreOpener folder;
   plugin::LogStore log;
   Status status = folder.claim(options, /*is_fresh=*/false, /*restores=*/false);
   if (status.ok()) status = folder.open_log(options, keys, &log);
-  return status.ok() ? journal_.check(replica, StoredLog(&log)) : status;
+  if (!status.ok()) return on_unreadable(status);
+  status = journal_.check(replica, StoredLog(&log));
+  if (status.ok()) return status;
+  // This concerns all replicas, because the journal may be the old copy.
+  return {status.code(),
+          "the journal does not fit keyspace '" + options.keyspace + "': " + status.message()};
 }
 
 }  // namespace kvstore::node::runtime

@@ -3,6 +3,7 @@
 
 #include <optional>
 
+#include "base/function_ref.hpp"
 #include "runtime/replica/log_writer.hpp"
 #include "runtime/replica/store_opener.hpp"
 
@@ -16,8 +17,9 @@ class SharedLog {
   // `options` are those of `default`.
   Status open(ReplicaOptions options, const KeyringFile& keys, bool may_create, FatalFn fatal);
   // See Journal::check().  `options` are those of the replica.  Call it before using writer().
-  Status check_replica(raft::NodeId replica, const ReplicaOptions& options,
-                       const KeyringFile& keys) const;
+  // If the replica's log does not open, `on_unreadable` decides the result.
+  Status check_replica(raft::NodeId replica, const ReplicaOptions& options, const KeyringFile& keys,
+                       FunctionRef<Status(const Status&)> on_unreadable) const;
   LogWriter* writer() { return &*writer_; }
 
  private:

@@ -2,22 +2,15 @@
 
 #include <algorithm>
 #include <memory>
-#include <mutex>
 
 #include "runtime/clock.hpp"
 #include "runtime/engine/snapshot_export.hpp"
 
 namespace kvstore::node::runtime {
 
-Status read_survivor(const Survivor& survivor, Replica::Process process, const KeyringFile& keys,
-                     const RestoreCheck& may_continue,
+Status read_survivor(const Survivor& survivor, const Replica::Process& process,
+                     const KeyringFile& keys, const RestoreCheck& may_continue,
                      const std::function<Status(const SnapshotSource&)>& use) {
-  std::mutex mutex;
-  Status failure;
-  process.fatal = [&](const Status& why) {
-    const std::lock_guard lock(mutex);
-    if (failure.ok()) failure = why;
-  };
   const auto catalog = std::make_shared<Catalog>();
   catalog->keyspaces = {survivor.predecessor};
   const auto hosted = std::make_shared<HostedReplica>(
@@ -27,10 +20,9 @@ Status read_survivor(const Survivor& survivor, Replica::Process process, const K
   if (!status.ok()) return status;
   wait_until(UINT32_MAX, [&] {
     status = may_continue();
-    const std::lock_guard lock(mutex);
-    if (!failure.ok()) status = failure;
-    return !status.ok() || hosted->replica().has_replayed();
+    return !status.ok() || hosted->has_replay_ended();
   });
+  if (status.ok()) status = hosted->failure();
   hosted->retire({Code::kClosed, "the keyspace is being recovered"});
   if (!status.ok()) return status;
 

@@ -18,8 +18,8 @@ struct Survivor {
 // Starts the replica without peers or clients, applies its whole log as a salvage does, and lends
 // its state to `use`.  Its stores must be closed before, and are closed afterwards.  A failure of
 // its stores is returned, and does not stop the process.
-Status read_survivor(const Survivor& survivor, Replica::Process process, const KeyringFile& keys,
-                     const RestoreCheck& may_continue,
+Status read_survivor(const Survivor& survivor, const Replica::Process& process,
+                     const KeyringFile& keys, const RestoreCheck& may_continue,
                      const std::function<Status(const SnapshotSource&)>& use);
 
 // For a salvage: swaps each keyspace with its predecessor, unless this node has completed the copy.

@@ -4,6 +4,7 @@
 
 #include <doctest/doctest.h>
 
+#include "controller/keyspaces/catalog.hpp"
 #include "server_fixture.hpp"
 
 namespace kvstore::node::runtime::damage_mark_test {
@@ -16,6 +17,19 @@ TEST_CASE("a marked directory is not trusted") {
   CHECK(refused.code() == Code::kCorrupt);
   CHECK(refused.message().find("entry 7: wrong checksum") != std::string::npos);
   CHECK(refused.message().find("empty " + dir.path()) != std::string::npos);
+}
+
+TEST_CASE("a salvage tolerates a mark only while all damage is in keyspaces") {
+  test::TempDir dir;
+  mark_damaged(dir.path(), in_keyspace("ab", corrupt("two\nlines")));
+  mark_damaged(dir.path(), in_keyspace("ab", corrupt("a consequence")));
+  CHECK_FALSE(check_not_damaged(dir.path()).ok());
+  REQUIRE(mark_salvaged(dir.path()).ok());
+  CHECK(check_not_damaged(dir.path(), /*salvages=*/true).ok());
+  CHECK(check_keyspace_not_damaged(dir.path(), "a").ok());
+  CHECK(check_keyspace_not_damaged(dir.path(), "ab").message().ends_with("two lines"));
+  mark_damaged(dir.path(), corrupt("the journal"));
+  CHECK_FALSE(check_not_damaged(dir.path(), /*salvages=*/true).ok());
 }
 
 TEST_CASE("marking a missing disk fails harmlessly") {

@@ -1,0 +1,94 @@
+"""Goal: damage in one keyspace does not prevent the salvage of the others on its node.
+
+Method: damages one kind of file of a stopped node, and starts it with the file SALVAGE.
+"""
+import contextlib
+import http.client
+import os
+import shutil
+import subprocess
+
+from harness import MIB, TIMEOUT, Cluster, equal
+from spaces import client, create, ok, refused_start, request
+
+VALUE = os.urandom(MIB // 2)
+
+
+def stopped_node(cluster):
+    node = cluster[0]
+    for name in "bad", "good":
+        create(node, name)
+        ok(node, "PUT", f"/keyspaces/{name}/kv/k", VALUE)
+    ok(node, "PUT", "/kv/k", VALUE)
+    node.stop()
+    return node
+
+
+def flip_a_bit_of_the_value(node, folder):
+    [path] = [path for path in node.data_dir.glob(folder + "/**/*")
+              if path.is_file() and VALUE[1000:1064] in path.read_bytes()]
+    content = bytearray(path.read_bytes())
+    content[content.index(VALUE[1000:1064])] ^= 1
+    path.write_bytes(content)
+
+
+def read_until_it_stops(node, path):
+    node.restart()
+    with contextlib.suppress(OSError, http.client.HTTPException):
+        request(node, "GET", path)
+    node.wait_exit()
+
+
+def check_salvage(cluster, node):
+    (node.data_dir / "SALVAGE").touch()
+    for attempt in range(2):
+        node.restart()
+        assert request(node, "GET", "/keyspaces/bad/kv/k?consistency=stale")[0] >= 500
+        assert "keyspace 'bad' cannot be salvaged" in node.log()
+        equal(ok(node, "GET", "/keyspaces/good/kv/k?raw&consistency=stale"), VALUE)
+        client(node, "--keyspace=good", "snapshot", "save", cluster.dir / f"good{attempt}", "--consistency=stale")
+        node.stop()
+    (node.data_dir / "SALVAGE").unlink()
+    assert "cannot rejoin" in refused_start(node)
+
+
+def test_a_damaged_log():
+    with Cluster() as cluster:
+        node = stopped_node(cluster)
+        flip_a_bit_of_the_value(node, "replicas/bad.*/log")
+        assert "other keyspaces can be salvaged" in refused_start(node)
+        check_salvage(cluster, node)
+
+
+def test_a_missing_state():
+    with Cluster() as cluster:
+        node = stopped_node(cluster)
+        shutil.rmtree(*node.data_dir.glob("replicas/bad.*/state"))
+        check_salvage(cluster, node)
+
+
+def test_damage_that_the_salvage_finds():
+    with Cluster() as cluster:
+        node = stopped_node(cluster)
+        flip_a_bit_of_the_value(node, "replicas/bad.*/state")
+        check_salvage(cluster, node)
+
+
+def test_damage_that_has_stopped_the_node():
+    with Cluster() as cluster:
+        node = stopped_node(cluster)
+        flip_a_bit_of_the_value(node, "replicas/bad.*/state")
+        read_until_it_stops(node, "/keyspaces/bad/kv/k")
+        assert "other keyspaces can be salvaged" in refused_start(node)
+        subprocess.run([*map(str, node.command()), "--salvage", cluster.dir / "default"], timeout=TIMEOUT, check=True)
+        check_salvage(cluster, node)
+
+
+def test_a_refused_salvage_does_not_advise_deleting_data():
+    with Cluster() as cluster:
+        node = stopped_node(cluster)
+        flip_a_bit_of_the_value(node, "state")
+        read_until_it_stops(node, "/kv/k")
+        (node.data_dir / "SALVAGE").touch()
+        message = refused_start(node)
+        assert "try another node" in message and "empty" not in message, message
