@@ -8,7 +8,7 @@ import os
 import shutil
 import subprocess
 
-from harness import MIB, TIMEOUT, Cluster, equal
+from harness import MIB, TIMEOUT, Cluster, equal, wait_for
 from spaces import client, create, ok, refused_start, request
 
 VALUE = os.urandom(MIB // 2)
@@ -39,12 +39,17 @@ def read_until_it_stops(node, path):
     node.wait_exit()
 
 
+def is_left_out(node):
+    assert request(node, "GET", "/keyspaces/bad/kv/k?consistency=stale")[0] >= 500
+    return "keyspace 'bad' cannot be salvaged" in node.log()
+
+
 def check_salvage(cluster, node):
     (node.data_dir / "SALVAGE").touch()
     for attempt in range(2):
         node.restart()
-        assert request(node, "GET", "/keyspaces/bad/kv/k?consistency=stale")[0] >= 500
-        assert "keyspace 'bad' cannot be salvaged" in node.log()
+        wait_for("the refusal", lambda: is_left_out(node))
+        wait_for("the other keyspace", lambda: request(node, "GET", "/keyspaces/good/kv/k")[0] == 200)
         equal(ok(node, "GET", "/keyspaces/good/kv/k?raw&consistency=stale"), VALUE)
         client(node, "--keyspace=good", "snapshot", "save", cluster.dir / f"good{attempt}", "--consistency=stale")
         node.stop()
@@ -56,7 +61,7 @@ def test_a_damaged_log():
     with Cluster() as cluster:
         node = stopped_node(cluster)
         flip_a_bit_of_the_value(node, "replicas/bad.*/log")
-        assert "other keyspaces can be salvaged" in refused_start(node)
+        assert "salvage that first" in refused_start(node)
         check_salvage(cluster, node)
 
 
@@ -64,6 +69,14 @@ def test_a_missing_state():
     with Cluster() as cluster:
         node = stopped_node(cluster)
         shutil.rmtree(*node.data_dir.glob("replicas/bad.*/state"))
+        check_salvage(cluster, node)
+
+
+def test_a_damaged_name_of_the_engine():
+    with Cluster() as cluster:
+        node = stopped_node(cluster)
+        [marker] = node.data_dir.glob("replicas/bad.*/log/ENGINE")
+        marker.write_text(marker.read_text().replace("log-file", "log-gile"))
         check_salvage(cluster, node)
 
 
@@ -79,8 +92,10 @@ def test_damage_that_has_stopped_the_node():
         node = stopped_node(cluster)
         flip_a_bit_of_the_value(node, "replicas/bad.*/state")
         read_until_it_stops(node, "/keyspaces/bad/kv/k")
-        assert "other keyspaces can be salvaged" in refused_start(node)
-        subprocess.run([*map(str, node.command()), "--salvage", cluster.dir / "default"], timeout=TIMEOUT, check=True)
+        assert "salvage that first" in refused_start(node)
+        output = subprocess.check_output([*map(str, node.command()), "--salvage", cluster.dir / "default"],
+                                         stderr=subprocess.STDOUT, text=True, timeout=TIMEOUT)
+        assert "is missing" not in output and "without a journal" not in output, output
         check_salvage(cluster, node)
 
 

@@ -149,7 +149,9 @@ Status check_keyspace_not_damaged(const std::string& data_dir, const std::string
 std::string damage_advice(const std::string& data_dir, const std::string& cause, bool salvages) {
   if (salvages) return "try another node";  // there may be no peers left to rebuild it from
   if (scope_of(cause).empty()) return rebuild_advice(data_dir);
-  return rebuild_advice(data_dir) + ". Its other keyspaces can be salvaged: see docs/keyspaces.md";
+  return "if this node has the only replica of another keyspace, salvage that first (see "
+         "'Salvaging a replica' in docs/keyspaces.md); " +
+         rebuild_advice(data_dir);
 }
 
 std::string rebuild_advice(const std::string& data_dir) {

@@ -102,7 +102,7 @@ Status ReplicaSet::claim(const ProcessOptions& options, const IdentityFile& node
 }
 
 Status ReplicaSet::open() {
-  if (lacks_journal_)
+  if (lacks_journal_ && !folders_.empty())
     KVS_LOG(kWarn, "keyspace", "salvaging without a journal: keyspaces may lack their last writes");
   if (!has_journal_ || lacks_journal_) return Status();
   if (Status s = open_shared_log(); !s.ok()) return s;
@@ -123,8 +123,8 @@ Status ReplicaSet::open() {
 Status ReplicaSet::omit_if_damaged(const Keyspace& keyspace, raft::NodeId replica,
                                    const Status& outcome) {
   const Code code = outcome.code();
-  const bool is_damaged = code == Code::kCorrupt || code == Code::kNotFound || code == Code::kIo;
-  if (!salvages_ || !is_damaged) return in_keyspace(keyspace.name, outcome);
+  const bool may_pass = code == Code::kNoSpace || code == Code::kNoMemory;
+  if (!salvages_ || outcome.ok() || may_pass) return in_keyspace(keyspace.name, outcome);
   log_not_salvaged(keyspace.name, outcome);
   omitted_.insert(replica);
   return Status();

@@ -289,6 +289,7 @@ Status ReplicaSet::destroy(raft::NodeId id) {
 }
 
 void ReplicaSet::on_lost(const Keyspace& keyspace, raft::NodeId replica) {
+  if (salvages_ && options_.apis.empty()) return;  // --salvage copies only `default`
   std::string problem = replica_folder(options_.data_dir, keyspace, replica) + " is missing";
   const auto failed = failed_restores_.extract(replica);
   if (restores(keyspace, replica) &&
