@@ -110,8 +110,7 @@ struct Server::Impl {
 Status Server::Impl::start() {
   Status s = start_parts();
   if (s.code() != Code::kCorrupt || s.reason() == Reason::kMarkedDamaged) return s;
-  return {Code::kCorrupt,
-          s.message() + "; " + damage_advice(options.data_dir, s.message(), salvages)};
+  return {Code::kCorrupt, s.message() + "; " + rebuild_advice(options.data_dir)};
 }
 
 Status Server::Impl::start_parts() {
@@ -405,7 +404,7 @@ void Server::Impl::fatal(const Status& why) {
   if (first) each_replica([&why](Replica& one) { one.fail(why); });
   if (why.code() == Code::kCorrupt && !damaged.exchange(true)) {
     KVS_LOG(kError, "server", "{} is damaged: {}; {}", options.data_dir, why.message(),
-            damage_advice(options.data_dir, why.message(), salvages));
+            rebuild_advice(options.data_dir));
   }
   if (why.code() == Code::kCorrupt) mark_damaged(options.data_dir, why);
   if (first && options.on_fatal) options.on_fatal(why);

@@ -58,12 +58,8 @@ Status salvage_in(const fs::path& work, runtime::ProcessOptions options, const f
   Status status = server.start();
   if (status.ok()) status = write_snapshot(&server, key, work / "snapshot");
   server.stop();
-  if (!status.ok()) {
-    // There may be no peers left to rebuild the node from.
-    const std::string why = boost::replace_all_copy(status.message(), runtime::rebuild_advice(copy),
-                                                    "try another node");
-    return {status.code(), boost::replace_all_copy(why, copy, original)};
-  }
+  if (!status.ok())
+    return {status.code(), boost::replace_all_copy(status.message(), copy, original)};
   fs::rename(work / "snapshot", file);
   return runtime::make_durable_directory(file.parent_path());
 }

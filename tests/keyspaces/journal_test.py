@@ -132,6 +132,7 @@ def test_its_damage_leaves_the_rest_for_a_salvage():
         assert "/journal: " in refused_start(node)
         equal(stores(), before)
         shutil.rmtree(node.data_dir / "journal")
+        assert "salvage that first" in refused_start(node)
         (node.data_dir / "SALVAGE").touch()
         node.restart()
         check(node, written)

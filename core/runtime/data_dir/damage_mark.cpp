@@ -23,6 +23,8 @@ namespace fs = std::filesystem;
 constexpr const char* kDamageMarkName = "DAMAGED";
 constexpr const char* kSalvagedText =
     "it was started with the file SALVAGE, so its state may have uncommitted writes";
+// There may be no peers left to rebuild the node from.
+constexpr const char* kSalvageAdvice = "try another node";
 
 // The copy must be writable even if the original is not.
 void copy_tree(const fs::path& from, const fs::path& to) {
@@ -132,7 +134,7 @@ Status check_not_damaged(const std::string& data_dir, bool salvages) {
   const std::string& why = can_salvage ? causes->front() : *of_node;
   return {Code::kCorrupt,
           fmt::format("{} was found damaged ({}); {}", data_dir, why,
-                      damage_advice(data_dir, why, salvages)),
+                      salvages ? kSalvageAdvice : rebuild_advice(data_dir)),
           Reason::kMarkedDamaged};
 }
 
@@ -146,20 +148,20 @@ Status check_keyspace_not_damaged(const std::string& data_dir, const std::string
       fmt::format("{}/{} lists it: {}", data_dir, kDamageMarkName, found->substr(scope.size())));
 }
 
-std::string damage_advice(const std::string& data_dir, const std::string& cause, bool salvages) {
-  if (salvages) return "try another node";  // there may be no peers left to rebuild it from
-  if (scope_of(cause).empty()) return rebuild_advice(data_dir);
-  return "if this node has the only replica of another keyspace, salvage that first (see "
-         "'Salvaging a replica' in docs/keyspaces.md); " +
-         rebuild_advice(data_dir);
-}
-
 std::string rebuild_advice(const std::string& data_dir) {
-  return fmt::format(
-      "to rebuild the node from its peers, remove it from the cluster (DELETE "
-      "/api/v1/cluster/nodes/NAME), empty {} and add it again. Keep a copy of the directory until "
-      "you have checked that the other members have all data",
-      data_dir);
+  std::error_code ignored;
+  if (fs::exists(data_dir + "/SALVAGE", ignored)) return kSalvageAdvice;
+  const std::string first =
+      fs::exists(data_dir + "/replicas", ignored)
+          ? "if this node has the only replica of a keyspace, try to salvage that first (see "
+            "'Recovering from failures' in docs/keyspaces.md); "
+          : "";
+  return first + fmt::format(
+                     "to rebuild the node from its peers, remove it from the cluster (DELETE "
+                     "/api/v1/cluster/nodes/NAME), empty {} and add it again. Keep a copy of the "
+                     "directory until "
+                     "you have checked that the other members have all data",
+                     data_dir);
 }
 
 }  // namespace kvstore::node::runtime

@@ -32,7 +32,5 @@ Status check_keyspace_not_damaged(const std::string& data_dir, const std::string
 
 // Returns instructions for the operator of a damaged directory.
 std::string rebuild_advice(const std::string& data_dir);
-// The same, fitted to the cause, and to whether the node is being salvaged.
-std::string damage_advice(const std::string& data_dir, const std::string& cause, bool salvages);
 
 }  // namespace kvstore::node::runtime
