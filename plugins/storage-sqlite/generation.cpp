@@ -257,9 +257,7 @@ void Generation::checkpoint(bool empty_file) {
 }
 
 uint64_t Generation::file_bytes(const char* suffix) const {
-  std::error_code failed;
-  const auto size = std::filesystem::file_size(path_ + suffix, failed);
-  return failed ? 0 : size;
+  return size_of_file(path_ + suffix);
 }
 
 kvs_status Generation::get_many(uint32_t table, std::span<const kvs_slice> keys,

@@ -243,7 +243,7 @@ void Log::compact(const kvs_log_id& upto) {
   });
   const uint64_t kept_bytes_max = garbage_share_.bytes_max(sdk::free_bytes(db_dir_));
   writer_->shrink(kShrinkPerCompaction, kept_bytes_max);
-  if (file_bytes("-wal") > kept_bytes_max) writer_->checkpoint_truncate();
+  if (size_of_file(db_dir_ + kLogFile + "-wal") > kept_bytes_max) writer_->checkpoint_truncate();
   sweep_from_ = swept;
   publish(hard_, upto, last_);
 }
@@ -311,19 +311,13 @@ kvs_status Log::term(uint64_t index, uint64_t* term) {
   return KVS_OK;
 }
 
-uint64_t Log::file_bytes(const char* suffix) const {
-  std::error_code failed;
-  const auto size = std::filesystem::file_size(db_dir_ + kLogFile + suffix, failed);
-  return failed ? 0 : size;
-}
-
 std::string Log::stats() {
   const sdk::LogState s = state();
   return nlohmann::json{{"engine", "sqlite"},
                         {"base_index", s.base.index},
                         {"last_index", s.last.index},
-                        {"database_bytes", file_bytes("")},
-                        {"wal_bytes", file_bytes("-wal")},
+                        {"database_bytes", size_of_file(db_dir_ + kLogFile)},
+                        {"wal_bytes", size_of_file(db_dir_ + kLogFile + "-wal")},
                         {"failed", latch_.is_set()}}
       .dump();
 }

@@ -2,6 +2,7 @@
 
 #include <cerrno>
 #include <cstring>
+#include <filesystem>
 
 #define XXH_INLINE_ALL
 #include <kvstore/sdk/file.hpp>
@@ -306,6 +307,12 @@ void prepare_reader(Connection& connection, const Options& options) {
   connection.exec("PRAGMA temp_store=MEMORY");
   connection.exec("PRAGMA wal_autocheckpoint=0");
   connection.exec("PRAGMA cache_size=-" + std::to_string(options.reader_cache_bytes / 1024));
+}
+
+uint64_t size_of_file(const std::string& path) {
+  std::error_code failed;
+  const auto size = std::filesystem::file_size(path, failed);
+  return failed ? 0 : size;
 }
 
 }  // namespace kvstore::storage_sqlite

@@ -142,4 +142,7 @@ void Connection::transact(Fn&& fn) {
 // Returns the checksum of a row.  SQLite does not checksum database pages.
 uint64_t row_sum(uint64_t seed, std::string_view a, std::string_view b);
 
+// Returns 0 if the file is missing.
+uint64_t size_of_file(const std::string& path);
+
 }  // namespace kvstore::storage_sqlite

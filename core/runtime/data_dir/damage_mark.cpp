@@ -42,7 +42,7 @@ std::string scope_of(const std::string& cause) {
   return cause.starts_with("keyspace '") ? cause.substr(0, cause.find(':') + 2) : "";
 }
 
-// Returns the lines of the mark, or none if there is no mark.
+// Returns the lines of the file DAMAGED. The list is empty only if the file is missing.
 Result<std::vector<std::string>> read_causes(const std::string& data_dir) {
   const std::string path = data_dir + "/" + kDamageMarkName;
   std::vector<std::string> causes;
@@ -149,19 +149,19 @@ Status check_keyspace_not_damaged(const std::string& data_dir, const std::string
 }
 
 std::string rebuild_advice(const std::string& data_dir) {
+  const Result<bool> salvages = is_salvage_requested(data_dir);
+  if (salvages && *salvages) return kSalvageAdvice;
   std::error_code ignored;
-  if (fs::exists(data_dir + "/SALVAGE", ignored)) return kSalvageAdvice;
   const std::string first =
       fs::exists(data_dir + "/replicas", ignored)
           ? "if this node has the only replica of a keyspace, try to salvage that first (see "
             "'Recovering from failures' in docs/keyspaces.md); "
           : "";
-  return first + fmt::format(
-                     "to rebuild the node from its peers, remove it from the cluster (DELETE "
-                     "/api/v1/cluster/nodes/NAME), empty {} and add it again. Keep a copy of the "
-                     "directory until "
-                     "you have checked that the other members have all data",
-                     data_dir);
+  return fmt::format(
+      "{}to rebuild the node from its peers, remove it from the cluster (DELETE "
+      "/api/v1/cluster/nodes/NAME), empty {} and add it again. Keep a copy of the directory until "
+      "you have checked that the other members have all data",
+      first, data_dir);
 }
 
 }  // namespace kvstore::node::runtime

@@ -89,7 +89,8 @@ Status ReplicaSet::claim(const ProcessOptions& options, const IdentityFile& node
     on_disk.insert(id);
     const Keyspace* keyspace = recorded_keyspace(files->record, id);
     if (keyspace == nullptr) continue;
-    Status status = check_keyspace_not_damaged(options_.data_dir, keyspace->name);
+    Status status =
+        salvages ? check_keyspace_not_damaged(options_.data_dir, keyspace->name) : Status();
     if (status.ok()) status = read_holdings(folder).status();
     if (status.ok()) status = StoreOpener().claim(options_for(*keyspace, id), false, false);
     if (Status s = omit_if_damaged(*keyspace, id, status); !s.ok()) return s;
