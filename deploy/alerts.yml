@@ -136,6 +136,13 @@ groups:
           summary: "a comparison on {{ $labels.instance }}{{ with $labels.keyspace }} (keyspace {{ . }}){{ end }} found members with different states"
           action: "GET /api/v1/admin/hash lists the members. Rebuild the one that differs."
           runbook: docs/operations.md#kvstorestatediverged
+      - alert: KvstoreDamageFound
+        expr: kvstore_damage_timestamp_seconds > 0 and time() - kvstore_damage_timestamp_seconds < 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found damaged data"
+          action: "Check its disk. 'kvstore-client cluster-status' shows whether it is repaired."
+          runbook: docs/operations.md#kvstoredamagefound
       - alert: KvstorePluginBug
         expr: kvstore_plugin_bugs_total > 0
         labels: {severity: warning}

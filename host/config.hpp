@@ -118,6 +118,11 @@ struct MembershipConfig {
   uint64_t remove_silent_ms = 0;
 };
 
+struct IntegrityConfig {
+  std::string mode = "off";
+  uint64_t interval_ms = 86'400'000;
+};
+
 // The sources of keys, see key_source.hpp.  Empty: none.
 struct EncryptionConfig {
   std::string key;
@@ -164,6 +169,7 @@ struct Config {
   EncryptionConfig encryption;
   HistoryConfig history;
   MembershipConfig membership;
+  IntegrityConfig integrity;
 
   // One-line warnings for the operator about settings that are valid but need attention.
   std::vector<std::string> warnings;

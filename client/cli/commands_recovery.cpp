@@ -1,4 +1,4 @@
-// keyspace recover, member rebuild.
+// cluster recover, keyspace recover, member rebuild.
 #include <algorithm>
 #include <thread>
 
@@ -18,6 +18,7 @@ namespace {
 constexpr std::chrono::milliseconds kMemberPoll = 250ms;
 // The time that a node which has just started gets to reach the leader.
 constexpr int kContactPolls = 40;
+constexpr std::chrono::seconds kRestartWait{45};
 
 int end_dry_run(const Options& options, Io& io, const std::string& plan) {
   Json document = sdk::parse_json<Json>(plan);
@@ -25,12 +26,85 @@ int end_dry_run(const Options& options, Io& io, const std::string& plan) {
   return print_result(options, io, document, "Dry run: nothing was changed.\n");
 }
 
-void print_recovery(const std::string& name, const client::Recovery& plan, Io& io) {
+void print_survivors(const std::vector<client::Recovery::Survivor>& survivors, Io& io) {
   Table table({"SURVIVOR", "TERM", "INDEX"});
   const auto known = [](uint64_t number) { return number == 0 ? "-" : std::to_string(number); };
-  for (const auto& [node, term, index] : plan.survivors)
+  for (const auto& [node, term, index] : survivors)
     table.add({{escape(node)}, {known(term)}, {known(index)}});
   table.print(io.out, io.colours);
+}
+
+void print_cluster_recovery(const client::ClusterRecovery& plan, const std::string& lost, Io& io) {
+  print_survivors(plan.survivors, io);
+  io.out << fmt::format(
+      "Plan: continue with the data of {0}.{1}\n"
+      "Writes and changes of users that did not reach {0} are lost, and so is the history.\n"
+      "The cluster gets a new id: restart its clients, and run 'mirror rejoin' for standbys.\n",
+      escape(plan.from),
+      lost.empty() ? "" : " The old disks of " + escape(lost) + " can never rejoin.");
+  if (!plan.without_quorum.empty()) {
+    io.out << escape(fmt::format("Keyspaces that also have no quorum: {}",
+                                 fmt::join(plan.without_quorum, ", ")))
+           << '\n';
+  }
+  io.out.flush();
+}
+
+// Waits until all survivors have their new state.  Returns the new cluster id.
+client::Result<std::string> await_cluster(const Options& options, Io& io,
+                                          const client::ClusterRecovery& plan) {
+  client::ClientOptions unpinned = options.client_options();
+  unpinned.cluster.clear();
+  Progress progress(io, options.command);
+  progress.set_total(plan.survivors.size(), "nodes");
+  client::Error error;
+  using Clock = std::chrono::steady_clock;
+  for (auto end = Clock::now() + kRestartWait; Clock::now() < end;) {
+    std::this_thread::sleep_for(kMemberPoll);
+    auto client = client::Client::create(unpinned);
+    if (!client) return client.error();
+    const auto status = client->status();
+    error = {client::ErrorKind::kNoLeader, "unreachable", "not all survivors have joined"};
+    if (!status) error = status.error();
+    if (error.code == "invalid_token") break;  // the sessions have ended
+    if (!status || status->source != "leader") continue;
+    if (status->cluster_id == plan.old_cluster_id) {
+      error.message = "the old cluster has a leader again, so keep all data directories";
+      continue;
+    }
+    size_t done = 0;
+    for (const client::Member& member : status->members) {
+      if (member.healthy && member.state == "snapshot") end = Clock::now() + kRestartWait;
+      if (member.healthy && member.match_index != 0) ++done;
+    }
+    if (done >= plan.survivors.size()) return status->cluster_id;
+    progress.update(done, "");
+  }
+  error.message = "the recovery has not ended; check it with 'cluster-status': " + error.message;
+  return error;
+}
+
+int run_cluster_recover(const Options& options, client::Client& client, Io& io) {
+  const std::vector<std::string>& lost = options.keyspaces.keyspace.nodes;
+  const auto plan = client.recover_cluster({lost, options.force, options.dry_run});
+  if (!plan) return fail(options, io, plan.error());
+  const std::string names = fmt::format("{}", fmt::join(lost, ", "));
+  if (options.format == Format::kTable) print_cluster_recovery(*plan, names, io);
+  if (options.dry_run) return end_dry_run(options, io, plan->json);
+  const auto cluster_id = await_cluster(options, io, *plan);
+  if (!cluster_id) return fail(options, io, cluster_id.error());
+  Json document = sdk::parse_json<Json>(plan->json);
+  document["cluster_id"] = *cluster_id;
+  std::string text =
+      fmt::format("OK the keyspace 'default' is recovered, in cluster {}\n", escape(*cluster_id));
+  if (!lost.empty())
+    text += fmt::format("Next, start {} with empty data directories.\n", escape(names));
+  text += "'cluster-status' names the command for each keyspace that still needs one.\n";
+  return print_result(options, io, document, text);
+}
+
+void print_recovery(const std::string& name, const client::Recovery& plan, Io& io) {
+  print_survivors(plan.survivors, io);
   io.out << fmt::format(
       "Plan: copy the replica on {0} to new replicas on {1}.\n"
       "Writes that did not reach {0} are lost, and so is the history.\n"
@@ -212,6 +286,18 @@ void add_recovery_options(CLI::App& command, Options& options, const char* force
 }  // namespace
 
 void add_recovery_commands(CLI::App& app, Options& options) {
+  CLI::App& cluster = add_command(
+      add_group(app, "cluster", "Recover the cluster as a whole"), options, "recover",
+      run_cluster_recover, "Continue with the running members after the quorum is lost for good");
+  cluster
+      .add_option("--lost", options.keyspaces.keyspace.nodes,
+                  "The members that will never come back, separated by commas")
+      ->delimiter(',')
+      ->type_name("NODE");
+  cluster.add_flag("--dry-run", options.dry_run, "Only show the plan");
+  cluster.add_flag("--force", options.force,
+                   "Accept a standby, damaged nodes, or absent nodes without a vote");
+
   CLI::App& recover =
       add_command(*app.get_subcommand("keyspace"), options, "recover", run_keyspace_recover,
                   "Recover a keyspace that has lost its quorum for good");

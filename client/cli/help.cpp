@@ -44,6 +44,7 @@ constexpr const char* kExamples[] = {
     "member drain node4 --wait",
     "member replace node4 node5 --wait",
     "member rebuild node3 --dry-run",
+    "cluster recover --lost node2,node3 --dry-run",
     "transfer-leader node2",
     "compact --revision 1000",
     "metrics",

@@ -39,6 +39,8 @@ const char* advice_for(const Options& options, const client::Error& error) {
   if (code == "quorum_loss" && options.command == "member rebuild" && !options.force &&
       options.format == Format::kTable)
     return "See --dry-run and --force.\n";
+  if (code == "no_contact" && options.command == "cluster recover")
+    return "See --lost and --dry-run.\n";
   if (code == "tls_required") return "Use --server https://HOST:PORT and --tls DIR.\n";
   return "";
 }

@@ -53,6 +53,7 @@ constexpr Route kRoutes[] = {
     {"POST", "/cluster/move", "MoveReplica"},
     {"POST", "/cluster/recover-keyspace", "RecoverKeyspace"},
     {"POST", "/cluster/rebuild", "RebuildNode"},
+    {"POST", "/cluster/recover", "RecoverCluster"},
     {"POST", "/cluster/rebalance", "Rebalance"},
     {"POST", "/cluster/drain", "DrainNode"},
     {"POST", "/cluster/replace", "ReplaceNode"},

@@ -106,6 +106,13 @@ Error unnamed() {
   return invalid_argument("the name of the keyspace is empty");
 }
 
+std::vector<Recovery::Survivor> survivors_in(const Json& document) {
+  std::vector<Recovery::Survivor> all;
+  for (const Json& one : elements(document, "survivors"))
+    all.push_back({get_string(one, "node_id"), get_number(one, "term"), get_number(one, "index")});
+  return all;
+}
+
 }  // namespace
 
 Result<Keyspace> Client::create_keyspace(const NewKeyspace& keyspace) {
@@ -159,15 +166,20 @@ Result<Recovery> Client::recover_keyspace(const std::string& name, const Recover
       impl_->run_json(write_call("POST", kApi + "/cluster/recover-keyspace"), request);
   const Result<Json> document = document_with("survivors", response);
   if (!document) return document.error();
-  Recovery out{get_string(*document, "from"),
-               {},
-               names_in(*document, "nodes"),
-               get_number(*document, "replicas_before"),
-               response->http.body};
-  for (const Json& one : elements(*document, "survivors"))
-    out.survivors.push_back(
-        {get_string(one, "node_id"), get_number(one, "term"), get_number(one, "index")});
-  return out;
+  return Recovery{get_string(*document, "from"), survivors_in(*document),
+                  names_in(*document, "nodes"), get_number(*document, "replicas_before"),
+                  response->http.body};
+}
+
+Result<ClusterRecovery> Client::recover_cluster(const ClusterRecoveryOptions& options) {
+  const auto response = impl_->run_json(
+      write_call("POST", kApi + "/cluster/recover"),
+      {{"lost", options.lost}, {"force", options.force}, {"dry_run", options.dry_run}});
+  const Result<Json> document = document_with("survivors", response);
+  if (!document) return document.error();
+  return ClusterRecovery{get_string(*document, "from"), survivors_in(*document),
+                         names_in(*document, "without_quorum"),
+                         get_string(*document, "old_cluster_id"), response->http.body};
 }
 
 Result<Rebuild> Client::rebuild_member(const std::string& name, const RebuildOptions& options) {

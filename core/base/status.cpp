@@ -127,6 +127,7 @@ std::string_view reason_json(Reason reason) {
     case Reason::kNone:
     case Reason::kTooManyLeases:
     case Reason::kMarkedDamaged:
+    case Reason::kContradicted:
       break;
   }
   return {};

@@ -86,6 +86,7 @@ enum class Reason : uint8_t {
   kMirrorDiverged = 35,      // CONFLICT: a standby has other data than its source
   kMirrorRunning = 36,       // CONFLICT: a standby has another mirror
   kCorruptAlarm = 37,        // UNSUPPORTED: a write while the alarm CORRUPT is active
+  kContradicted = 38,        // CORRUPT: the leader lacks an entry that this node has committed
 };
 
 // Returns the document that reports a reason to API plugins, such as {"code":"too_stale"}.  It is

@@ -1,5 +1,7 @@
 #include "controller/controller.hpp"
 
+#include <algorithm>
+
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
@@ -14,7 +16,8 @@ Controller::Controller(Node* node, ClusterOptions options, const wire::ClusterId
       options_(std::move(options)),
       topology_(ctx_, catalog_, group_.peers, std::move(on_topology)),
       formation_(ctx_, options_, group_.peers, group_.dialer, group_.view, new_cluster,
-                 std::bind_front(&Node::stop_for, node)) {
+                 std::bind_front(&Node::stop_for, node)),
+      recovery_(node, catalog_, rebuild_, new_cluster) {
   add_verbs();
   refresh_catalog();
 }
@@ -28,6 +31,9 @@ void Controller::add_verbs() {
       {"cluster.replace", call_part<&Controller::keyspaces_, &KeyspaceVerbs::replace>},
       {"cluster.drain", call_part<&Controller::keyspaces_, &KeyspaceVerbs::drain>},
       {"cluster.rebuild", call_part<&Controller::rebuild_, &MemberRebuild::rebuild>},
+      {"cluster.recover", call_part<&Controller::recovery_, &ClusterRecovery::recover>},
+      {kRefoundVerb, call_part<&Controller::recovery_, &ClusterRecovery::recover>},
+      {kPositionVerb, call_part<&Controller::recovery_, &ClusterRecovery::position>},
       {"keyspace.create", call_part<&Controller::keyspaces_, &KeyspaceVerbs::create>},
       {"keyspace.update", call_part<&Controller::keyspaces_, &KeyspaceVerbs::update>},
       {"keyspace.delete", call_part<&Controller::keyspaces_, &KeyspaceVerbs::remove>},
@@ -67,7 +73,9 @@ void Controller::tick(uint64_t now_ms) {
   feeder_.tick(now_ms, submit);
   keyspaces_.tick();
   monitor_.tick(now_ms);
+  rebuild_.tick(now_ms);
   keeper_.tick(now_ms);
+  recovery_.tick(now_ms);
   changes_.settle_removals();
 }
 
@@ -90,6 +98,14 @@ void Controller::on_connection(raft::NodeId peer, Connection event) {
 void Controller::on_handshake(const wire::Handshake& handshake) {
   topology_.invalidate();
   automatic_.bind_joining_node(handshake, group_.level.required());
+}
+
+void Controller::on_foreign_handshake(const wire::Handshake& handshake) {
+  const wire::ClusterId& own = ctx_.identity().cluster;
+  if (is_recovered_from(handshake.recoveries, own)) return recovery_.follow(handshake.cluster);
+  if (!is_recovered_from(own, handshake.cluster) &&
+      !is_recovered_from(ctx_.membership().recoveries(), handshake.cluster))
+    claim_.on_handshake(handshake);
 }
 
 void Controller::on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) {
@@ -130,6 +146,12 @@ Status Controller::check_serving() const {
   if (claim_.active()) return {Code::kUnreachable, claim_.problem()};
   if (ctx_.is_host_only() && !ctx_.draining()) return default_not_hosted(ctx_.membership());
   return Status();
+}
+
+bool Controller::awaits_voter() const {
+  return std::ranges::any_of(ctx_.membership().admissions(), [](const Admission& node) {
+    return !node.learner && !node.host_only;
+  });
 }
 
 void Controller::check_health(Report report) const {

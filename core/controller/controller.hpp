@@ -19,6 +19,7 @@
 #include "controller/keyspaces/local_replicas.hpp"
 #include "controller/keyspaces/topology_publisher.hpp"
 #include "controller/members/auto_membership.hpp"
+#include "controller/members/cluster_recovery.hpp"
 #include "controller/members/foreign_claim.hpp"
 #include "controller/members/formation.hpp"
 #include "controller/members/member_changes.hpp"
@@ -39,7 +40,7 @@ class Controller final : public Supervisor {
   // Either side rejected the handshake. `dialed` is the id that this node dialled.
   void on_rejected(const Status& why, raft::NodeId dialed = raft::kNoNode, bool by_peer = true);
   // A handshake arrived for which claims_us() is true.
-  void on_foreign_handshake(const wire::Handshake& handshake) { claim_.on_handshake(handshake); }
+  void on_foreign_handshake(const wire::Handshake& handshake);
   // A node without data sent a handshake, which may have been rejected.
   void on_empty_node(const wire::Handshake& handshake) { rebuild_.on_empty_node(handshake); }
   // Sets the addresses of this process's front ends, once they are listening.
@@ -77,6 +78,7 @@ class Controller final : public Supervisor {
   }
   bool join(const wire::ClusterId& cluster) override { return formation_.join(cluster); }
   bool may_found() const override { return formation_.bootstraps(); }
+  bool awaits_voter() const override;
   void add_addresses(std::map<raft::NodeId, std::string>* wanted) const override {
     search_.add_addresses(wanted);
   }
@@ -96,7 +98,6 @@ class Controller final : public Supervisor {
   CatalogCheck catalog_check_{ctx_, group_.forwarder};
   TopologyPublisher topology_;
   LocalReplicas replicas_{ctx_, catalog_, group_.reserve};
-  KeyspaceMonitor monitor_{ctx_, catalog_, replicas_, group_.forwarder};
   HostFeeder feeder_{ctx_, catalog_, group_.forwarder};
   KeyspaceVerbs keyspaces_{ctx_,
                            catalog_,
@@ -106,6 +107,7 @@ class Controller final : public Supervisor {
                            group_.leader_check,
                            group_.forwarder,
                            group_.held};
+  KeyspaceMonitor monitor_{ctx_, catalog_, replicas_, group_.forwarder, keyspaces_};
   GroupKeeper keeper_{ctx_, group_.peers, group_.manager, group_.proposer};
 
   Formation formation_;
@@ -115,6 +117,7 @@ class Controller final : public Supervisor {
   MemberChanges changes_{ctx_,    catalog_,       group_.peers,    group_.dialer,
                          search_, group_.manager, group_.forwarder};
   MemberRebuild rebuild_{ctx_, catalog_, group_.peers, keyspaces_, group_.manager, changes_};
+  ClusterRecovery recovery_;
 };
 
 }  // namespace kvstore::node

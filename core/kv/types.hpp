@@ -35,7 +35,7 @@ struct ChangePosition {
 // The feature level of a new cluster.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
 // The highest feature level that this build supports.
-inline constexpr uint32_t kFeatureLevelMax = 16;
+inline constexpr uint32_t kFeatureLevelMax = 17;
 // The feature level that added what etcd's API needs.  README.md lists the changes.
 inline constexpr uint32_t kEtcdLevel = 5;
 // The feature level from which a node can be admitted by its address alone.
@@ -64,6 +64,8 @@ inline constexpr uint32_t kWideComparesLevel = 14;
 inline constexpr uint32_t kLineageLevel = 15;
 // The feature level from which a keyspace can be recovered, and a move be cancelled.
 inline constexpr uint32_t kRecoveryLevel = 16;
+// The feature level from which replicas are verified in parts, and repaired automatically.
+inline constexpr uint32_t kRepairLevel = 17;
 
 // The time and the author of a change.  It is only information: no outcome may depend on it.
 struct Origin {
@@ -274,6 +276,11 @@ struct SweepUploads {
 
 // Changes nothing: marks a log position at which every node hashes its state (state_hash.hpp).
 struct Checkpoint {
+  // Unless this is 0, the nodes hash only a part of approximately this size, which begins at `key`
+  // in `table`.  That requires kRepairLevel.
+  uint64_t part_bytes = 0;
+  uint32_t table = 0;
+  std::string key = {};
   bool operator==(const Checkpoint&) const = default;
 };
 

@@ -5,6 +5,7 @@ kvs_library(kvstore_node
           maintenance/alarm_verbs.cpp maintenance/compaction.cpp maintenance/hash_comparer.cpp
           maintenance/history_compactor.cpp maintenance/history_retention.cpp maintenance/log_compactor.cpp
           maintenance/periodic_tasks.cpp maintenance/snapshot_transfers.cpp maintenance/state_hashes.cpp
+          maintenance/verification.cpp
           members/dialer.cpp members/leadership_transfer.cpp members/level_raiser.cpp
           members/membership_manager.cpp members/obstacle.cpp members/peer_directory.cpp
           members/view_publisher.cpp members/voter_check.cpp

@@ -66,6 +66,12 @@ struct Counters {
   LeaseRefusals lease_refusals;  // lease.* requests
 };
 
+// The results of Verification for this member.
+struct Integrity {
+  uint64_t verified_time_ms = 0;  // the Unix time of the last pass without a problem; 0: none
+  std::string problem;            // of the last pass
+};
+
 class Context {
  public:
   Context(Options options, Identity identity, raft::Restored restored, const AppliedReport& applied,
@@ -85,6 +91,8 @@ class Context {
   Identity& mutable_identity() { return identity_; }
   const Counters& counters() const { return counters_; }
   Counters& counters() { return counters_; }
+  const Integrity& integrity() const { return integrity_; }
+  Integrity& integrity() { return integrity_; }
 
   uint64_t now_ms() const { return ports_.clock->now_ms(); }
   bool leads() const { return raft_.role() == raft::Role::kLeader; }
@@ -133,6 +141,7 @@ class Context {
   Membership membership_;
   AppliedReport applied_;
   Counters counters_;
+  Integrity integrity_;
   uint64_t earlier_compaction_ = 0;
   uint64_t backup_time_ms_ = 0;
   bool is_host_only_ = false;

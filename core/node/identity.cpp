@@ -23,6 +23,9 @@ wire::Handshake make_handshake(const Identity& self, const Membership& membershi
   handshake.holds_level = self.holds_level;
   handshake.backup = self.backup;
   handshake.zone = self.zone;
+  handshake.former_node = self.former_id.value;
+  const std::vector<wire::ClusterId>& recoveries = membership.recoveries();
+  if (!recoveries.empty() && recoveries.back() == self.cluster) handshake.recoveries = recoveries;
   for (const MemberInfo& m : membership.members()) {
     handshake.members.push_back({m.id.value, m.name, m.address});
     handshake.member_hashes.push_back(provisional_id(m.address).value);

@@ -29,6 +29,7 @@ struct Identity {
   bool holds_level = false;
   wire::BackupMoment backup{};
   wire::Zone zone{};
+  raft::NodeId former_id{};
 
   bool joined() const { return cluster != wire::ClusterId{}; }
 };

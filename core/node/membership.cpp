@@ -13,6 +13,8 @@ namespace {
 constexpr uint8_t kFormat = 1;
 // Each member and admission is followed by `host_only`.  Used only if one of them has it.
 constexpr uint8_t kHostOnlyFormat = 2;
+// The cluster ids of recoveries(), followed by one of the other formats.
+constexpr uint8_t kRecoveredFormat = 3;
 
 bool decode_flag(Decoder* d) {
   const uint8_t flag = d->u8();
@@ -70,6 +72,11 @@ raft::Configuration Membership::bootstrap(const std::vector<MemberInfo>& voters)
 std::string Membership::encode_context() const {
   std::string out;
   Encoder e(&out);
+  if (!recoveries_.empty()) {
+    e.u8(kRecoveredFormat);
+    e.varint(recoveries_.size());
+    for (const wire::ClusterId& id : recoveries_) out.append(id.begin(), id.end());
+  }
   const bool has_hosts = has_host_only();
   e.u8(has_hosts ? kHostOnlyFormat : kFormat);
   e.varint(members_.size());
@@ -101,7 +108,12 @@ Result<Membership> Membership::decode(const raft::Configuration& configuration) 
   Membership out;
   if (configuration.members.empty() && configuration.context.empty()) return out;
   Decoder d(configuration.context);
-  const uint8_t format = d.u8();
+  uint8_t format = d.u8();
+  if (format == kRecoveredFormat) {
+    for (uint64_t n = d.count(sizeof(wire::ClusterId)); n > 0; --n)
+      std::ranges::generate(out.recoveries_.emplace_back(), [&d] { return d.u8(); });
+    if (!out.recoveries_.empty()) format = d.u8();
+  }
   const bool has_hosts = format == kHostOnlyFormat;
   if (format != kFormat && !has_hosts) return Status(Code::kCorrupt, "membership: unknown format");
   for (uint64_t n = d.count(10); n > 0; --n) {
@@ -254,6 +266,12 @@ void Membership::remove(raft::NodeId id) {
   std::erase_if(members_, [&](const MemberInfo& m) { return m.id == id; });
   if (!is_removed(id)) removed_.push_back(id);
   if (removed_.size() > kRemovedMax) removed_.erase(removed_.begin());
+}
+
+void Membership::add_recovery(const wire::ClusterId& from, const wire::ClusterId& to) {
+  if (std::ranges::count(recoveries_, from) == 0) recoveries_.push_back(from);
+  recoveries_.push_back(to);
+  while (recoveries_.size() > kRecoveriesMax) recoveries_.erase(recoveries_.begin());
 }
 
 }  // namespace kvstore::node

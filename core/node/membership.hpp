@@ -7,6 +7,7 @@
 
 #include "base/status.hpp"
 #include "raft/configuration.hpp"
+#include "wire/handshake.hpp"
 
 namespace kvstore::node {
 
@@ -44,6 +45,7 @@ class Membership {
   // Limit on remembered removed ids; the oldest is forgotten first. A node with a forgotten id can
   // connect again, but has no vote because it is not in the configuration.
   static constexpr size_t kRemovedMax = 1'024;
+  static constexpr size_t kRecoveriesMax = 8;
 
   // Returns the first configuration of a cluster with the given voters.
   static raft::Configuration bootstrap(const std::vector<MemberInfo>& voters);
@@ -86,6 +88,11 @@ class Membership {
   // Removes a member and retires its id.
   void remove(raft::NodeId id);
 
+  // The ids that the cluster has had around its recoveries, with the current one last.  Empty if it
+  // was never recovered.  Requires kv::kRepairLevel.
+  const std::vector<wire::ClusterId>& recoveries() const { return recoveries_; }
+  void add_recovery(const wire::ClusterId& from, const wire::ClusterId& to);
+
   bool operator==(const Membership&) const = default;
 
  private:
@@ -96,6 +103,7 @@ class Membership {
   std::vector<MemberInfo> members_;  // sorted by name
   std::vector<Admission> admissions_;
   std::vector<raft::NodeId> removed_;  // oldest first
+  std::vector<wire::ClusterId> recoveries_;
 };
 
 // Returns "voter", "learner" or "host".

@@ -27,6 +27,8 @@ void Node::add_verbs() {
       {"alarm.raise", call_part<&Node::alarms_, &AlarmVerbs::raise>},
       {"alarm.clear", call_part<&Node::alarms_, &AlarmVerbs::clear>},
       {kHashAtVerb, call_part<&Node::hashes_, &HashComparer::hash_at>},
+      {kPartHashVerb, call_part<&Node::verification_, &Verification::part_hash>},
+      {kPassResultVerb, call_part<&Node::verification_, &Verification::take_result>},
       {kSessionsVerb, call_part<&Node::sessions_, &SessionSharing::receive>},
       {"lease.grant", call_part<&Node::leases_, &Leases::grant>},
       {"lease.revoke", call_part<&Node::leases_, &Leases::revoke>},
@@ -85,6 +87,7 @@ void Node::tick() {
   level_.maybe_raise();
   history_.maybe_compact();
   leases_.expire(now_ms);
+  verification_.tick(now_ms);  // last, because it may stop the node
 }
 
 // ---- requests
@@ -284,6 +287,7 @@ void Node::on_snapshot_installed(const raft::SnapshotMeta& meta, const AppliedRe
   proposer_.on_log_replaced(meta.last.index);
   record_applied(report);
   history_.on_state_replaced();
+  verification_.on_state_replaced();
   ctx_.step(raft::SnapshotInstalled{meta});
   log_.on_snapshot_installed(meta.last);
   on_configuration_changed();
@@ -339,7 +343,7 @@ bool Node::process_output() {
   if (failed()) return false;
   raft::Output out = std::exchange(ctx_.output(), {});
   if (out.damage) {
-    stop_for(Status(Code::kCorrupt, std::move(*out.damage)));
+    stop_for(Status(Code::kCorrupt, std::move(*out.damage), Reason::kContradicted));
     return false;
   }
   bool any = out.role_changed || out.configuration_changed || !out.log_writes.empty() ||
@@ -409,6 +413,7 @@ void Node::begin_shutdown() {
   ctx_.set_draining();
   reads_.fail_all(Code::kCancelled, "the node is shutting down");
   hashes_.cancel_waits("the node is shutting down");
+  verification_.cancel("the node is shutting down");
   transfer_.step_down();
 }
 
@@ -427,7 +432,7 @@ void Node::stop_for(const Status& why) {
 void Node::fail(const Status& why) {
   if (failed()) return;
   ctx_.set_failure(why);
-  if (why.code() == Code::kClosed) {
+  if (why.code() == Code::kClosed || why.code() == Code::kEnd) {
     KVS_LOG(kInfo, "node", "{}", why.message());
   } else {
     KVS_LOG(kError, "node", "stopped: {}", why.to_string());
@@ -442,6 +447,7 @@ void Node::fail(const Status& why) {
 // Fails all requests other than the proposals in the log.
 void Node::fail_waiting(Code code, const std::string& message) {
   reads_.fail_all(code, message);
+  verification_.cancel(message);
   forwarder_.fail_all(code, message);
   manager_.fail_all(code, message);
   ctx_.supervisor().fail_all(code, message);

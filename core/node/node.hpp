@@ -29,6 +29,7 @@
 #include "node/maintenance/log_compactor.hpp"
 #include "node/maintenance/periodic_tasks.hpp"
 #include "node/maintenance/snapshot_transfers.hpp"
+#include "node/maintenance/verification.hpp"
 #include "node/members/dialer.hpp"
 #include "node/members/leadership_transfer.hpp"
 #include "node/members/level_raiser.hpp"
@@ -129,6 +130,8 @@ class Node {
   void on_backup_time(uint64_t time_ms) { ctx_.set_backup_time(time_ms); }
   // Reports the hash of the state immediately after a Checkpoint was applied.
   void on_state_hash(const kv::StateHash& hash);
+  // The same for a Checkpoint of a part.
+  void on_part_hash(const kv::StateHash& hash) { verification_.on_part_hash(hash); }
 
   // ---- snapshots
   // OK: the peer installed it.  TIMEOUT or BUSY: it may still install it, or an earlier one.
@@ -172,6 +175,7 @@ class Node {
   const Membership& membership() const { return ctx_.membership(); }
   const Identity& identity() const { return ctx_.identity(); }
   const Counters& counters() const { return ctx_.counters(); }
+  const Integrity& integrity() const { return ctx_.integrity(); }
   const Options& options() const { return ctx_.options(); }
   uint64_t forwarded_requests() const { return router_.forwarded_requests(); }  // from other nodes
   uint64_t lease_until_ms() const { return reads_.lease_until_ms(); }
@@ -227,6 +231,7 @@ class Node {
   SnapshotTransfers snapshots_{ctx_, compaction_};
   HistoryCompactor history_{ctx_, proposer_, reserve_};
   HashComparer hashes_{ctx_, proposer_, forwarder_};
+  Verification verification_{ctx_, proposer_, forwarder_, std::bind_front(&Node::stop_for, this)};
   AlarmVerbs alarms_{proposer_};
   PeriodicTasks tasks_{ctx_, proposer_};
   SessionSharing sessions_{ctx_, forwarder_};

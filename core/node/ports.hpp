@@ -12,6 +12,7 @@
 
 #include "base/status.hpp"
 #include "kv/apply/leases.hpp"
+#include "kv/apply/renewal.hpp"
 #include "kv/records/namespace_records.hpp"
 #include "node/identity.hpp"
 #include "node/requests.hpp"
@@ -95,6 +96,11 @@ class StagedSnapshot {
   virtual ~StagedSnapshot() = default;  // discards it unless it was installed
 };
 
+// The own state of a node that recovers its cluster.  Installing it is kv::renew_state().
+struct RenewedState final : StagedSnapshot {
+  kv::Renewal renewal;
+};
+
 class SnapshotPort {
  public:
   virtual ~SnapshotPort() = default;
@@ -144,6 +150,7 @@ class ObserverPort {
   // Durably records, in the background, which entries the other members are known to have.
   virtual void save_holdings(std::vector<raft::Holding> holdings) = 0;
   // The node has failed and the process must exit. After CORRUPT, its data must not be used again.
+  // END is no failure: the node must start again, because its identity has changed.
   virtual void on_fatal(const Status& why) = 0;
 };
 

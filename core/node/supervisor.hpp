@@ -64,6 +64,8 @@ class Supervisor {
   virtual bool join(const wire::ClusterId& /*cluster*/) { return false; }
   // Returns false if this node can only join an existing group.
   virtual bool may_found() const { return true; }
+  // Returns true if a voter will join that the configuration does not have yet.
+  virtual bool awaits_voter() const { return false; }
   // Adds the addresses to dial besides those of the members, under their provisional ids.
   virtual void add_addresses(std::map<raft::NodeId, std::string>* /*wanted*/) const {}
 

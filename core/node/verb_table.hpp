@@ -37,6 +37,8 @@ inline constexpr Verb kRows[] = {
 {"admin.raise-level",   kGroup,   kLeader, kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"admin.hash",          kGroup,   kLeader, kMaintain, kNone,     kNormal, kCall, kAdmin,  kCommon},
 {"admin.hash_at",       kGroup,   kPeer,   kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
+{"verify.hash",         kGroup,   kPeer,   kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
+{"verify.result",       kGroup,   kPeer,   kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"alarm.raise",         kGroup,   kLeader, kMaintain, kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"alarm.clear",         kGroup,   kLeader, kMaintain, kChange,   kNormal, kCall, kAdmin,  kCommon},
 // Leases.  The handlers also check the owner of the lease, or the key.
@@ -58,6 +60,9 @@ inline constexpr Verb kRows[] = {
 {"cluster.replace",     kCluster, kLeader, kMembers,  kChange,   kNormal, kCall, kAdmin,  kNodes},
 {"cluster.drain",       kCluster, kLeader, kMembers,  kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"cluster.rebuild",     kCluster, kLeader, kMembers,  kChange,   kNormal, kCall, kAdmin,  kCommon},
+{"cluster.recover",     kCluster, kLocal,  kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
+{"cluster.refound",     kCluster, kPeer,   kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
+{"cluster.position",    kCluster, kPeer,   kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"keyspace.create",     kCluster, kLeader, kRoot,     kChange,   kNormal, kCall, kAdmin,  kRestore},
 {"keyspace.update",     kCluster, kLeader, kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"keyspace.delete",     kCluster, kLeader, kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},

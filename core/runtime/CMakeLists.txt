@@ -4,7 +4,8 @@ add_subdirectory(audit)
 add_subdirectory(auth)
 
 kvs_library(kvstore_runtime
-  SOURCES clock.cpp listen_check.cpp node_info.cpp raft_loop.cpp raft_thread.cpp server.cpp thread_pool.cpp
+  SOURCES clock.cpp listen_check.cpp node_info.cpp raft_loop.cpp raft_thread.cpp server.cpp server_failures.cpp
+          thread_pool.cpp
           auth/auth_metrics.cpp auth/auth_startup.cpp auth/auth_verbs.cpp auth/first_catch_up.cpp auth/gate.cpp
           auth/gate_waiting.cpp
           conversion/conversion.cpp conversion/staged_stores.cpp conversion/store_copy.cpp
@@ -15,13 +16,15 @@ kvs_library(kvstore_runtime
           engine/engine_history.cpp engine/engine_read.cpp engine/engine_txn.cpp engine/engine_watch.cpp
           engine/key_counts.cpp engine/mirror_verbs.cpp engine/snapshot_export.cpp engine/watch_service.cpp
           keyspaces/copy_space.cpp keyspaces/engine_router.cpp keyspaces/hosted_replica.cpp keyspaces/new_stores.cpp
-          keyspaces/replica_files.cpp keyspaces/replica_set.cpp keyspaces/replica_set_hosting.cpp
-          keyspaces/shared_log.cpp keyspaces/shared_sender.cpp keyspaces/survivor.cpp
+          keyspaces/quarantine.cpp keyspaces/replica_files.cpp keyspaces/replica_set.cpp keyspaces/replica_set_damage.cpp
+          keyspaces/replica_set_hosting.cpp keyspaces/shared_log.cpp keyspaces/shared_sender.cpp keyspaces/survivor.cpp
           peers/peer_authenticator.cpp peers/peer_metrics.cpp peers/transport_host.cpp
+          repair/node_repair.cpp
           replica/apply_thread.cpp replica/etcd_metrics.cpp replica/log_thread.cpp
           replica/log_writer.cpp replica/node_metrics.cpp replica/recovery.cpp replica/replica.cpp
           replica/restore_file.cpp replica/restore_pairs.cpp replica/snapshot_streams.cpp
-          replica/state_migration.cpp replica/storage_limits.cpp replica/store_opener.cpp replica/stored_log.cpp
+          replica/state_migration.cpp replica/storage_limits.cpp replica/store_opener.cpp replica/store_verifier.cpp
+          replica/stored_log.cpp
   LINK kvstore_credentials kvstore_controller kvstore_plugin kvstore_abi)
 target_link_libraries(kvstore_runtime PRIVATE kvstore_etcd_export Boost::headers nlohmann_json::nlohmann_json Threads::Threads)
 target_link_libraries(kvstore_runtime PUBLIC kvstore_audit)

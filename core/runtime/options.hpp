@@ -108,10 +108,13 @@ struct ProcessOptions : ReplicaOptions {
   std::string advertise_address;  // empty: bind_address with the bound port
   bool keeps_etcd_out = false;    // see data_dir/etcd_folder.hpp
   bool sets_etcd_data_aside = false;
+  bool repairs = false;  // see repair/README.md
   uint64_t lane_queue_bytes_max = 64 << 20;
   uint64_t drain_ms = 2'500;  // Server::stop(): leadership transfer and open requests
   ClusterOptions cluster;
   MasterKeys master_keys;
+  // For Server::restart(), because the server does not keep them.
+  std::function<Result<MasterKeys>()> load_master_keys = [] { return MasterKeys(); };
   // With convert_storage: the plugins that wrote the directory, where they are not the chosen ones.
   std::optional<PluginUse> old_log, old_state;
   // Long steps of Server::start() call it often.  If it returns true, the start is CANCELLED.
@@ -126,8 +129,7 @@ struct ProcessOptions : ReplicaOptions {
   std::function<void(const std::vector<std::string>&)> on_voters;
   // Called on a fatal error. The program should call Server::stop() and exit with an error.
   std::function<void(const Status&)> on_fatal;
-  // Called on the raft thread if the node must now create its cluster from a backup. The program
-  // must then call Server::restart(). Required with cluster.initial_members.
+  // Called during a restore, a repair or a recovery. The program must then call Server::restart().
   std::function<void()> on_restart_needed;
 };
 

@@ -1,8 +1,6 @@
 #include "runtime/server.hpp"
 
 #include <algorithm>
-#include <atomic>
-#include <mutex>
 
 #include <kvstore/sdk/text/host_port.hpp>
 
@@ -10,21 +8,15 @@
 
 #include "base/log.hpp"
 #include "base/node_names.hpp"
-#include "plugin/api.hpp"
 #include "runtime/addresses.hpp"
-#include "runtime/clock.hpp"
 #include "runtime/conversion/conversion.hpp"
 #include "runtime/conversion/staged_stores.hpp"
-#include "runtime/data_dir/ballast.hpp"
 #include "runtime/data_dir/damage_mark.hpp"
 #include "runtime/data_dir/etcd_folder.hpp"
 #include "runtime/data_dir/startup_checks.hpp"
 #include "runtime/engine/snapshot_export.hpp"
-#include "runtime/keyspaces/engine_router.hpp"
-#include "runtime/keyspaces/replica_set.hpp"
 #include "runtime/listen_check.hpp"
-#include "runtime/node_info.hpp"
-#include "runtime/replica/replica.hpp"
+#include "runtime/server_impl.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
@@ -33,78 +25,6 @@ namespace {
 constexpr uint64_t kReplayWaitMs = 5'000;
 
 }  // namespace
-
-struct Server::Impl {
-  explicit Impl(ProcessOptions o) : options(std::move(o)) {
-    options.node.is_starting = [this] { return !are_apis_started; };
-    options.node.node_info_json = node_info_json(options);
-  }
-
-  Status start();
-  Status start_parts();
-  void stop();
-
-  Status load_identity();
-  Status prepare_salvage();
-  Status open_transport();
-  Status open_apis();
-  Status convert_storage();
-  Status finish_first_start();
-  Status start_apis();
-
-  // Calls `visit` for `default` and for each other replica that is running.
-  void each_replica(const std::function<void(Replica&)>& visit);
-  void on_controller(Controller* controller);
-  void on_view(const NodeView& view);
-  template <typename Field>
-  Status update_identity(Field IdentityFile::*field, const Field& value);
-  void record_feature_level(uint32_t level);
-  void on_removed();
-  Status save_identity(const Identity& joined);
-  void on_disk_use(const DiskUse& use);
-  void fatal(const Status& why);
-
-  ProcessOptions options;
-  SystemClock clock;
-  DataDirLock lock;
-  Ballast ballast{options.data_dir, options.node.disk_reserve_bytes};
-  bool fresh = false;
-  bool salvages = false;  // see is_salvage_requested()
-  std::mutex file_mutex;  // guards changes of `file` once the replicas run
-  IdentityFile file;
-  Identity identity;
-  std::optional<RestoreFile> restore;             // the file to create a new cluster from
-  std::optional<ProcessOptions> restart_options;  // set while a restore is deferred
-  KeyringFile keys;
-  std::atomic<bool> are_apis_started{false};
-  std::atomic<bool> failed{false};
-  std::atomic<bool> damaged{false};
-  std::atomic<bool> removed{false};
-  std::atomic<const char*> stop_step{"the first step"};
-
-  EngineBudgets budgets{options.limits};
-  GateResources gate_resources{&clock};
-  ThreadPool pool;
-  PeerMetrics peer_metrics{options.metrics};
-  Replica replica{{&options, &clock, &host, &transport, &peer_metrics, &budgets, &gate_resources,
-                   &pool, &stop_step, std::make_shared<SnapshotSlots>(),
-                   std::bind_front(&Impl::on_view, this),
-                   std::bind_front(&Impl::save_identity, this), std::bind_front(&Impl::fatal, this),
-                   std::bind_front(&ReplicaSet::on_topology, &hosted),
-                   std::bind_front(&Impl::on_controller, this)}};
-  ReplicaSet hosted{&replica, &keys,
-                    [this] { return update_identity(&IdentityFile::has_hosted, true); }};
-  TransportHost host{&replica.raft_thread(),
-                     &hosted,
-                     &peer_metrics,
-                     options.cluster.membership,
-                     {options.peers_tls_required, options.metrics}};
-  plugin::Transport transport;
-  DiskMonitor disk_monitor;
-  std::vector<std::unique_ptr<EngineRouter>> frontends;
-  std::vector<plugin::Api> apis;
-  std::vector<std::pair<std::string, std::string>> api_addresses;
-};
 
 // Adds the directory and the remedy to every corruption error, whichever component reports it.
 Status Server::Impl::start() {
@@ -127,6 +47,7 @@ Status Server::Impl::start_parts() {
   const Result<bool> requested = is_salvage_requested(options.data_dir);
   if (!requested) return requested.status();
   salvages = *requested;
+  if (Status s = resume_repair(); !s.ok()) return s;
   if (Status s = check_not_damaged(options.data_dir, salvages); !s.ok()) return s;
   if (Status s = load_identity(); !s.ok()) return s;
   if (Status s = salvages ? prepare_salvage() : Status(); !s.ok()) return s;
@@ -134,7 +55,8 @@ Status Server::Impl::start_parts() {
   if (Status s = open_apis(); !s.ok()) return s;
   if (Status s = convert_storage(); !s.ok()) return s;
   if (Status s = hosted.claim(options, file, salvages); !s.ok()) return s;
-  if (Status s = replica.claim(fresh, restore || restart_options); !s.ok()) return s;
+  if (Status s = replica.claim(fresh || file.lacks_stores, restore || restart_options); !s.ok())
+    return repair_if_damaged(s);
   if (options.sets_etcd_data_aside) {
     if (Status s = set_etcd_folder_aside(options.data_dir); !s.ok()) return s;
   }
@@ -143,10 +65,10 @@ Status Server::Impl::start_parts() {
   warn_if_full(options.data_dir);
   if (Status s = keys.update(std::exchange(options.master_keys, {})); !s.ok()) return s;
   if (Status s = hosted.open(); !s.ok()) return s;
-  if (Status s = replica.open(keys); !s.ok()) return s;
+  if (Status s = replica.open(keys); !s.ok()) return repair_if_damaged(s);
   if (Status s = finish_first_start(); !s.ok()) return s;
   if (Status s = replica.start({identity, options.cluster, file.removed, salvages}); !s.ok())
-    return s;
+    return repair_if_damaged(s);
   if (Status s = hosted.start(identity); !s.ok()) return s;
   if (options.keeps_etcd_out) keep_etcd_out(options.data_dir);
   disk_monitor.start(
@@ -196,7 +118,6 @@ Status Server::Impl::load_identity() {
   options.auth.stores_plaintext = keys.keyring() == nullptr;
   if (!options.cluster.initial_members.empty() && awaits_restore_voters(options.data_dir)) {
     restart_options = options;
-    restart_options->old_log = restart_options->old_state = std::nullopt;  // converted by then
     if (Status s = defer_restore(&options); !s.ok()) return s;
   } else {
     Result<std::optional<RestoreFile>> to_restore = find_restore_file(
@@ -205,7 +126,7 @@ Status Server::Impl::load_identity() {
     restore = std::move(*to_restore);
   }
   if (fresh) {
-    file.id = make_node_id();
+    file.id = stand_in ? stand_in->id : make_node_id();
     file.name = options.name;
     file.log_plugin = options.log.id;
     file.state_plugin = options.state.id;
@@ -219,6 +140,11 @@ Status Server::Impl::load_identity() {
     if (Status s = check_engines(with_old_plugins(options), file); !s.ok()) return s;
     if (Status s = check_feature_level(options, file); !s.ok()) return s;
   }
+  if (file.former_id)
+    announce_repair(file.former_id, "this node is being repaired, and waits for its cluster",
+                    &options.cluster);
+  show_damage_time();
+  identity.former_id = options.cluster.former_id;
   identity.cluster = file.cluster;
   identity.id = file.id;
   identity.name = file.name;
@@ -294,19 +220,11 @@ void Server::Impl::on_view(const NodeView& view) {
   }
 }
 
-// Changes one field of node.json.  `file` keeps its value if that fails.
-template <typename Field>
-Status Server::Impl::update_identity(Field IdentityFile::*field, const Field& value) {
-  const std::lock_guard held(file_mutex);
-  if (file.*field == value) return Status();
-  IdentityFile changed = file;
-  changed.*field = value;
-  Status written = write_identity(options.data_dir, changed);
-  if (written.ok()) file.*field = value;
-  return written;
-}
-
 Status Server::Impl::save_identity(const Identity& joined) {
+  if (stand_in) return commit_repair(*stand_in, joined.cluster);
+  if (identity.former_id) {
+    if (Status s = check_is_own_cluster(file, joined.cluster); !s.ok()) return s;
+  }
   if (restart_options) {
     if (Status s = check_may_join(*restart_options, joined.cluster); !s.ok()) return s;
   }
@@ -337,8 +255,9 @@ Status Server::Impl::finish_first_start() {
     restore.reset();
     return s;
   }
-  if (!fresh) return Status();
+  if (!fresh && !file.lacks_stores) return Status();
   if (Status s = replica.check_is_new(); !s.ok()) return s;
+  file.lacks_stores = false;
   if (Status s = mark_catching_up(options.data_dir); !s.ok()) return s;
   return write_identity(options.data_dir, file);
 }
@@ -355,6 +274,7 @@ void Server::Impl::on_disk_use(const DiskUse& use) {
   replica.on_disk_use({use.free_bytes, {used[0] + used[2], used[1]}}, needed, is_low);
   for (const ReplicaSet::ReplicaPtr& other : hosted.running())
     other->on_disk_use(use.free_bytes, needed, is_low);
+  maybe_end_repair();
 }
 
 Status Server::Impl::open_apis() {
@@ -398,18 +318,6 @@ Status Server::Impl::start_apis() {
   return Status();
 }
 
-void Server::Impl::fatal(const Status& why) {
-  const bool first = !failed.exchange(true);
-  // Stop voting and serving before doing anything that may block on the disk.
-  if (first) each_replica([&why](Replica& one) { one.fail(why); });
-  if (why.code() == Code::kCorrupt && !damaged.exchange(true)) {
-    KVS_LOG(kError, "server", "{} is damaged: {}; {}", options.data_dir, why.message(),
-            rebuild_advice(options.data_dir));
-  }
-  if (why.code() == Code::kCorrupt) mark_damaged(options.data_dir, why);
-  if (first && options.on_fatal) options.on_fatal(why);
-}
-
 // Transfers leadership and drains requests. Then stops the front ends, the transport and the
 // threads, and finally releases the resources that they used.
 void Server::Impl::stop() {
@@ -445,19 +353,31 @@ void Server::Impl::stop() {
   replica.close();
 }
 
-Server::Server(ProcessOptions options) : impl_(std::make_unique<Impl>(std::move(options))) {}
+Server::Server(ProcessOptions options)
+    : options_(options), impl_(std::make_unique<Impl>(std::move(options))) {
+  options_.master_keys = {};
+  options_.old_log = options_.old_state = std::nullopt;  // converted by then
+}
 
 Server::~Server() {
   stop();
 }
 
 Status Server::start() {
-  return impl_->start();
+  Status started = impl_->start();
+  return !started.ok() && impl_->must_restart ? restart() : started;
 }
 
 Status Server::restart() {
+  if (!impl_->must_restart && !impl_->restart_options) return Status();  // start() has done it
   stop();
-  impl_ = std::make_unique<Impl>(std::move(impl_->restart_options.value()));
+  ProcessOptions options = options_;
+  Result<MasterKeys> keys =
+      impl_->must_restart ? options.load_master_keys() : impl_->restart_options.value().master_keys;
+  if (!keys) return keys.status();
+  options.master_keys = std::move(*keys);
+  impl_.reset();
+  impl_ = std::make_unique<Impl>(std::move(options));
   return start();
 }
 
@@ -470,14 +390,13 @@ Status Server::update_keyring(const MasterKeys& master) {
 }
 
 void Server::set_policies(const HistoryLimits& history, const MembershipPolicy& membership) {
+  options_.node.history = history;
+  options_.cluster.membership = membership;
   impl_->host.set_policy(membership);
   impl_->hosted.set_history(history);
   impl_->replica.post([impl = impl_.get(), history, membership](Node& node) {
     node.set_history_limits(history);
     impl->replica.controller().set_policy(membership);
-    if (!impl->restart_options) return;
-    impl->restart_options->node.history = history;
-    impl->restart_options->cluster.membership = membership;
   });
 }
 

@@ -25,8 +25,8 @@ class Server {
   // Starts the node and begins serving clients. On failure, describes the problem. README.md
   // says which failures leave the directory unchanged.
   Status start();
-  // Stops the node, restores the backup and starts again. Call it only after on_restart_needed, on
-  // the thread of start().
+  // Stops the node and starts it again, to restore or repair it. Call it only after
+  // on_restart_needed, on the thread of start().
   Status restart();
   void stop();
   // Applies a change of the master key, see KeyringFile::update(). Call it on the thread of
@@ -47,6 +47,7 @@ class Server {
 
  private:
   struct Impl;
+  ProcessOptions options_;  // for restart()
   std::unique_ptr<Impl> impl_;
 };
 

@@ -21,13 +21,15 @@ constexpr uint64_t kMemberHashes = 4;
 constexpr uint64_t kHoldsLevel = 5;
 constexpr uint64_t kBackup = 6;
 constexpr uint64_t kZone = 7;
+constexpr uint64_t kFormerNode = 8;
+constexpr uint64_t kRecovery = 9;  // may be repeated
 
 Status corrupt_handshake(const char* what) {
   return Status(Code::kCorrupt, fmt::format("handshake: {}", what));
 }
 
 std::string encode_extension(const Handshake& handshake) {
-  std::string out, bootstrap, backup, zone, hashes;
+  std::string out, bootstrap, backup, zone, former, hashes;
   Encoder e(&out);
   if (handshake.empty || handshake.initial_members != 0) {
     Encoder content(&bootstrap);
@@ -54,6 +56,15 @@ std::string encode_extension(const Handshake& handshake) {
     e.varint(kZone);
     e.bytes(zone);
   }
+  if (handshake.former_node != 0) {
+    Encoder(&former).u64(handshake.former_node);
+    e.varint(kFormerNode);
+    e.bytes(former);
+  }
+  for (const ClusterId& id : handshake.recoveries) {
+    e.varint(kRecovery);
+    e.bytes(std::string(id.begin(), id.end()));
+  }
   for (uint64_t hash : handshake.member_hashes) Encoder(&hashes).u64(hash);
   if (hashes.empty()) return out;
   e.varint(kMemberHashes);
@@ -77,6 +88,11 @@ void take_extension(Bytes extension, Handshake* handshake) {
     if (tag == kZone) {
       const Zone zone{std::string(content.bytes()), content.u8()};
       if (content.ok() && !zone.name.empty()) handshake->zone = zone;
+    }
+    if (tag == kFormerNode && content.remaining() >= sizeof(uint64_t))
+      handshake->former_node = content.u64();
+    if (tag == kRecovery && content.remaining() >= sizeof(ClusterId)) {
+      for (uint8_t& byte : handshake->recoveries.emplace_back()) byte = content.u8();
     }
     while (tag == kMemberHashes && content.remaining() >= sizeof(uint64_t))
       handshake->member_hashes.push_back(content.u64());

@@ -60,8 +60,11 @@ struct Handshake {
   uint64_t initial_members = 0;
   // Asks the leader not to raise the feature level automatically.  Older versions ignore it.
   bool holds_level = false;
-  BackupMoment backup;  // older versions omit it
-  Zone zone;            // likewise
+  BackupMoment backup;       // older versions omit it
+  Zone zone;                 // likewise
+  uint64_t former_node = 0;  // the id that the sender had until it was damaged; 0: none
+  // See Membership::recoveries().  Empty unless `members` is from after the last recovery.
+  std::vector<ClusterId> recoveries;
   bool operator==(const Handshake&) const = default;
 };
 

@@ -294,6 +294,7 @@ int serve(const CommandLine& line, node::runtime::ProcessOptions options, tls::S
   boost::asio::steady_timer tls_timer(loop);
   if (tls->table() != nullptr) refresh_periodically(tls, &tls_timer);
   connect_tls(tls, &options);
+  if (line.has_detailed_exit_code) options.repairs = false;  // its supervisor does that
 
   const Notifier notifier;
   HealthReporter reporter(notifier, &loop, line.config.compatibility == "etcd");
@@ -302,7 +303,7 @@ int serve(const CommandLine& line, node::runtime::ProcessOptions options, tls::S
   node::runtime::Server server(std::move(options));
   restart = [&] {
     const StartExtender extender(notifier);
-    notifier.send("STATUS=restoring a backup");
+    notifier.send("STATUS=restoring a backup, or restarting for a repair");
     const Status restarted = server.restart();
     if (restarted.ok()) return;
     exit_code = report_error(restarted.message(), exit_code_of(restarted, line));
@@ -390,6 +391,10 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
   auto keys = load_master_keys(config.encryption, &key_sources);
   if (!keys) return report_error(line.config_prefix + keys.status().message(), kExitUsage);
   options->master_keys = std::move(*keys);
+  options->load_master_keys = [&] {
+    const Result<CommandLine> current = read_command_line(arguments);
+    return load_master_keys((current ? current->config : config).encryption, &key_sources);
+  };
   warn_about_variables(environ, &config);
   for (const std::string& warning : config.warnings) KVS_LOG(kWarn, "config", "{}", warning);
   if (line.action == Action::kSalvage) {

@@ -103,7 +103,7 @@ constexpr FlagGroup kFlagGroups[] = {
     {kIgnored,
      "initial-corrupt-check?=false corrupt-check-time=0s compact-hash-check-enabled?=false "
      "compact-hash-check-time",
-     "compare the members with 'etcdctl endpoint hashkv --cluster'"},
+     "set integrity.mode to verify and compare the members in the background"},
     {kIgnored, "enable-lease-checkpoint?=false enable-lease-checkpoint-persist?=false",
      "a new leader restarts the TTL of each lease"},
     {kIgnored, "feature-gates", "kvstore has no feature gates"},

@@ -10,6 +10,7 @@ from pathlib import Path
 from backup.agent import CLIENT, new_key
 from harness import TIMEOUT, Cluster, Node, wait_for
 from harness.pki import Pki
+from keyspaces.spaces import REPAIRS
 
 NODES_MAX = 6
 SMALL_DISK_MIB = 700  # the default reserve and its ballast take 384
@@ -38,6 +39,7 @@ class Deployment(Cluster):
         self.roles = dict.fromkeys(self.nodes, "voter")  # the members that the operator wants
         self.leaving = set()  # members whose removal may or may not take effect
         self.wiped = set()  # members that must be rebuilt
+        self.rotten = set()  # nodes that have used up their repair of the day
         self.starting = None  # the node that does not listen yet
         self.ledgers = {}  # by name, for the keyspaces that certainly exist
         self.broken = {}  # the first evidence against each promise, by its number
@@ -47,6 +49,8 @@ class Deployment(Cluster):
         for number, node in enumerate(self.nodes):
             node.disk, node.data_dir = node.data_dir, node.data_dir / "data"
             node.settings |= ENGINES[engines[number % len(engines)]]
+            if features.repairs:
+                node.settings |= REPAIRS
             if features.encryption:
                 node.settings["encryption.key"] = f"file:{new_key(self.dir / f'{node.name}.key')}"
 

@@ -1,6 +1,6 @@
 """Goal: a few short drills keep all promises, and the check of each promise can fail.
 
-Method: fixed seeds.  Each negative control breaks a promise on one node, without telling the drill.
+Method: fixed plans.  Each negative control breaks a promise on one node, without telling the drill.
 """
 import contextlib
 import shutil
@@ -16,22 +16,23 @@ from recovery import repair
 from workload import read
 
 
-def check_seed(seed):
-    plan = draw(seed, 6)
-    print(plan)
-    equal(execute(plan), {})
+def check_plan(text):
+    equal(execute(parse(text)), {})
 
 
 def test_seed_with_moves():
-    check_seed(5433)
+    check_plan("voters=3 learners=1 encryption=1 security=auth; "
+               "drain node4; create ks3 3; restart node1; freeze node4; replace node4 node3; drain node2")
 
 
 def test_seed_with_a_restore_and_a_wiped_disk():
-    check_seed(144)
+    check_plan("voters=3 learners=1 keyspaces=0 encryption=1 security=tls; "
+               "copy default ks2 node4; remove node4; create ks1 3; restart node1; wipe node1; unload default")
 
 
 def test_seed_with_a_backup_and_a_damaged_file():
-    check_seed(4471)
+    check_plan("voters=3 learners=1 keyspaces=0 engines=leveldb security=tls agent=1; "
+               "kill node4; damage node4 788; kill node2; drain node3; revive; rebalance")
 
 
 def test_plans_replay_and_shrink():

@@ -10,7 +10,7 @@ import time
 from actions import load
 from harness import MIB
 from promises import check_history, check_reads
-from recovery import FILLER, await_writes, free_disks, repair
+from recovery import FILLER, await_writes, check_restored, free_disks, repair
 from workload import fetch
 
 FULL_DISK_FREE_BYTES = 64 * MIB  # a quarter of the default reserve
@@ -66,18 +66,40 @@ def wipe(cluster, node):
     return restart(cluster, node)
 
 
-def damage(cluster, node, seed):
-    """The node starts with a damaged file if it can.  Soon afterwards, its disk fails for good."""
-    if not _prepare_disk_loss(cluster, node):
-        return False
+def _damage_a_file(cluster, files, seed):
     choices = random.Random(seed)
-    file = choices.choice([file for file in sorted(node.data_dir.rglob("*"))
+    file = choices.choice([file for file in sorted(files)
                            if file.is_file() and file.stat().st_size and file.name != "ballast"])
     content = bytearray(file.read_bytes())
     offset = choices.randrange(len(content.rstrip(b"\0")) or 1)  # logs are preallocated
     content[offset] ^= 0xFF
     file.write_bytes(content)
     cluster.note(f"damaged byte {offset} of {file}")
+
+
+def rot(cluster, node, seed):
+    """A file of a storage plugin is damaged.  The cluster must heal without a command."""
+    repair(cluster)
+    voters = [one for one, role in cluster.roles.items() if role == "voter"]
+    groups = (cluster.placement() | {"default": voters}).values()
+    if node in cluster.rotten or node not in cluster.roles or any(node in nodes and len(nodes) < 3 for nodes in groups):
+        return False
+    cluster.rotten.add(node)
+    cluster.kill(node)
+    _damage_a_file(cluster, [file for store in ("log", "state", "journal")
+                             for file in node.data_dir.rglob(f"{store}/*/*")], seed)
+    cluster.start(node)
+    time.sleep(DAMAGED_SECONDS)
+    cluster.expect(5, f"{node.name} to repair itself", lambda: node.is_ready() and all(
+        keyspace["status"] == "ok" for keyspace in cluster.keyspaces().values()))
+    return True
+
+
+def damage(cluster, node, seed):
+    """The node starts with a damaged file if it can.  Soon afterwards, its disk fails for good."""
+    if not _prepare_disk_loss(cluster, node):
+        return False
+    _damage_a_file(cluster, node.data_dir.rglob("*"), seed)
     cluster.start(node, may_fail=True)
     time.sleep(DAMAGED_SECONDS)
     cluster.erase(node)
@@ -96,6 +118,25 @@ def lose_majority(cluster, name):
         for folder in node.data_dir.glob(f"replicas/{name}.*"):
             shutil.rmtree(folder)
         cluster.start(node)
+    return True
+
+
+def lose_cluster(cluster, seed):
+    """Half of the voters lose their disks."""
+    repair(cluster)
+    voters = [node for node, role in cluster.roles.items() if role == "voter"]
+    if len(voters) < 2 or cluster.features.agent or not cluster.offers("recover", "cluster"):
+        return False
+    victims = random.Random(seed).sample(voters, (len(voters) + 1) // 2)
+    for name, nodes in (cluster.placement() | {"default": voters}).items():
+        _record_loss(cluster.ledgers[name], nodes, victims)
+    ledger = cluster.ledgers.pop("default")
+    for node in victims:
+        cluster.erase(node)
+        cluster.wiped.add(node)
+    cluster.insist("cluster", "recover", "--lost", ",".join(node.name for node in victims))
+    check_restored(cluster, "default", ledger, ledger.surviving_count)
+    cluster.ledgers["default"].bulk_bytes = ledger.bulk_bytes
     return True
 
 

@@ -22,6 +22,7 @@ FEATURES = {
     "small_disks": (0, [1]),
     "agent": (0, [1]),  # a backup agent runs all the time
     "waits": (0, [1]),  # moves use --wait
+    "repairs": (0, [1]),  # integrity.mode=repair, with a pass every second
 }
 
 
@@ -53,6 +54,8 @@ STEPS = {
     "wipe": Kind(faults.wipe, "node"),
     "damage": Kind(faults.damage, "node seed"),
     "lose-majority": Kind(faults.lose_majority, "named", needs="keyspaces"),
+    "lose-cluster": Kind(faults.lose_cluster, "seed"),
+    "rot": Kind(faults.rot, "node seed", 3, needs="repairs"),
     "fill": Kind(faults.fill, "node", needs="small_disks"),
     "flood": Kind(faults.flood, "keyspace", needs="small_disks"),
     "revive": Kind(recovery.revive, weight=2),

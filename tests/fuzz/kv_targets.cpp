@@ -125,6 +125,7 @@ std::vector<kv::Command> sample_commands() {
           put_under(0, 250),
           kv::LeaseEnd{{{7, 0}, {kv::private_lease_id(6, 0), 6}}},
           kv::Checkpoint{},
+          kv::Checkpoint{100, 1, "k"},
           kv::RaiseLevel{wire::kVersionMax},
           nested_txn(),
           kv::Compact{2, 100}};

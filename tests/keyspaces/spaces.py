@@ -12,6 +12,8 @@ from backup.agent import with_small_disks
 from harness import BUILD, MIB, TIMEOUT, Cluster, basic, free_port, wait_for
 from harness.protocol import make_channel, make_stub
 
+REPAIRS = {"integrity.mode": "repair", "integrity.interval_ms": 1000}
+
 
 def request(node, method, path, body=None, headers=None, port=None):
     """Returns the status, the headers and the decoded body of a request below /api/v1."""

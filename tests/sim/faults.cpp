@@ -94,6 +94,11 @@ constexpr std::array<const char*, kFaultCount> kNames = {
     "failover",
     "site restored",
     "rejoin",
+    "replica damaged",
+    "replica differs",
+    "no majority agrees",
+    "keyspace recovered",
+    "cluster recovered",
 };
 
 }  // namespace

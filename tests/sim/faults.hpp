@@ -105,6 +105,12 @@ enum class Fault : uint8_t {
   kFailover,
   kSiteRestored,
   kRejoin,
+  // only in runs with repairs
+  kReplicaDamaged,
+  kReplicaDiffers,
+  kNoMajorityAgrees,
+  kKeyspaceRecovered,
+  kClusterRecovered,
   kCount,
 };
 inline constexpr size_t kFaultCount = static_cast<size_t>(Fault::kCount);

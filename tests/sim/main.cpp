@@ -3,12 +3,13 @@
 // always run first, followed by the requested number.
 //
 //   sim_test [--seeds N] [--first SEED] [--seed SEED] [--trace]
-//            [--formation | --revocation | --keyspaces | --mirror | --lineage]
+//            [--formation | --revocation | --keyspaces | --mirror | --lineage | --repair]
 //
 // KVS_SIM_SEEDS sets the number of seeds, KVS_SIM_FIRST where they begin.  --seed runs one alone.
 // --formation: only cluster formation.  --revocation: changes of the access rules under load.
 // --keyspaces: several groups on the same nodes.  --mirror: a primary and its standby.
 // --lineage: switches, promotions and restores among up to four sites.
+// --repair: damaged replicas and lost quorums.
 #include <chrono>
 #include <csignal>
 #include <cstdio>
@@ -66,7 +67,7 @@ struct Arguments {
       if (name == "--trace") {
         trace = true;
       } else if (name == "--formation" || name == "--revocation" || name == "--keyspaces" ||
-                 name == "--mirror" || name == "--lineage") {
+                 name == "--mirror" || name == "--lineage" || name == "--repair") {
         scenario = name;
       } else if (i + 1 < argc && name == "--seeds") {
         seeds = std::strtoull(argv[++i], nullptr, 10);
@@ -117,6 +118,7 @@ void run_seed(uint64_t seed, const Arguments& arguments, Totals* totals) {
                            : arguments.scenario == "--keyspaces" ? run_keyspaces(options)
                            : arguments.scenario == "--mirror"    ? run_mirror(options)
                            : arguments.scenario == "--lineage"   ? run_lineage(options)
+                           : arguments.scenario == "--repair"    ? run_repair(options)
                                                                  : run_revocation(options);
   ++totals->runs;
   totals->coverage.add(result.coverage);
@@ -171,7 +173,7 @@ int main(int argc, char** argv) {
   if (!arguments.good) {
     std::fprintf(stderr,
                  "usage: %s [--seeds N] [--first SEED] [--seed SEED] [--trace] [--formation | "
-                 "--revocation | --keyspaces | --mirror | --lineage]\n",
+                 "--revocation | --keyspaces | --mirror | --lineage | --repair]\n",
                  argv[0]);
     return 2;
   }

@@ -94,8 +94,8 @@ const Rule kRules[] = {
 };
 
 // The parts of core/runtime.  Each may include those before it.
-const Names kRuntimeOrder = {"basics", "data_dir", "audit",     "auth",       "peers",
-                             "engine", "replica",  "keyspaces", "conversion", "server"};
+const Names kRuntimeOrder = {"basics",  "data_dir",  "audit",      "auth",   "peers", "engine",
+                             "replica", "keyspaces", "conversion", "repair", "server"};
 
 // Folders whose subfolders must not include each other in a cycle.
 const Names kAcyclicParents = {"core/controller/", "core/runtime/", "host/", "tools/"};
@@ -179,7 +179,7 @@ std::string_view first_folder(std::string_view path) {
 // `path` is relative to core/runtime.
 Names::const_iterator runtime_part(std::string_view path) {
   std::string_view part = first_folder(path);
-  if (part.empty()) part = starts_with(path, "server.") ? "server" : "basics";
+  if (part.empty()) part = starts_with(path, "server") ? "server" : "basics";
   return std::ranges::find(kRuntimeOrder, part);
 }
 

@@ -91,6 +91,9 @@ struct Catalog {
   }
   // Includes those that are leaving, and those of predecessors.
   size_t replicas_on(raft::NodeId node) const;
+  bool mentions(raft::NodeId node) const {
+    return replicas_on(node) != 0 || drained.contains(node);
+  }
   // Counts one of `default` too.
   size_t most_replicas_on_a_node() const;
 

@@ -2,6 +2,7 @@
 
 #include <functional>
 #include <utility>
+#include <vector>
 
 namespace kvstore::node {
 namespace {
@@ -29,6 +30,19 @@ void KeyspaceMonitor::on_survey(const Survey& survey) {
     leaderless_.insert(keyspace.name);
     if (before.contains(keyspace.name)) unavailable_.insert(keyspace.name);
   }
+  if (!ctx_.leads() || ctx_.failed()) return;
+  std::vector<raft::NodeId> damaged;
+  for (const Keyspace& keyspace : catalog_->keyspaces) {
+    for (const ReplicaInfo& replica : keyspace.replicas) {
+      if (survey.is_repair_due(keyspace, replica, ctx_.membership())) damaged.push_back(replica.id);
+    }
+  }
+  if (damaged.empty()) return;
+  verbs_.change_automatically(
+      [damaged, found = survey.findings(*catalog_, ctx_.membership())](Placement* placement) {
+        placement->set_findings(found);
+        for (const raft::NodeId replica : damaged) placement->repair(replica);
+      });
 }
 
 }  // namespace kvstore::node

@@ -1,5 +1,6 @@
 // Finds the keyspaces that cannot serve.  The leader of `default` does this for the metrics,
-// because a keyspace without a running replica has no series of its own.
+// because a keyspace without a running replica has no series of its own.  It also starts the
+// repair of damaged replicas.
 #pragma once
 
 #include <cstdint>
@@ -7,14 +8,15 @@
 #include <string>
 
 #include "controller/keyspaces/keyspace_survey.hpp"
+#include "controller/keyspaces/keyspace_verbs.hpp"
 
 namespace kvstore::node {
 
 class KeyspaceMonitor {
  public:
   KeyspaceMonitor(const Context& ctx, const AppliedCatalog& catalog, const LocalReplicas& local,
-                  Forwarder& forwarder)
-      : ctx_(ctx), catalog_(catalog), local_(local), forwarder_(forwarder) {}
+                  Forwarder& forwarder, KeyspaceVerbs& verbs)
+      : ctx_(ctx), catalog_(catalog), local_(local), forwarder_(forwarder), verbs_(verbs) {}
 
   void tick(uint64_t now_ms);
   // The keyspaces that had no leader in the last two surveys.  Empty unless this node leads.
@@ -27,6 +29,7 @@ class KeyspaceMonitor {
   const AppliedCatalog& catalog_;
   const LocalReplicas& local_;
   Forwarder& forwarder_;
+  KeyspaceVerbs& verbs_;
 
   uint64_t next_survey_ms_ = 0;
   std::set<std::string> leaderless_;  // in the last survey, which may have met an election

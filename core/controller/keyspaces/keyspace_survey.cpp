@@ -91,9 +91,12 @@ void Survey::add(raft::NodeId node, const std::string& response) {
                       number("backup_time_ms"),
                       number("copy_bytes"),
                       {{number("last_term")}, {number("last_index")}},
-                      replica["is_primary"] != false},
+                      replica["is_primary"] != false,
+                      replica["dispute"].is_string() ? replica["dispute"] : ""},
                      replica["problem"],
-                     replica["lacks_space"] == true};
+                     replica["lacks_space"] == true,
+                     replica["is_damaged"] == true,
+                     replica["wants_repair"] == true};
     for (const nlohmann::json& voter : replica["voters"]) {
       if (voter.is_string()) replicas_[id].voters.insert(voter.get<std::string>());
     }
@@ -235,7 +238,40 @@ bool Survey::is_move_blocked(const Keyspace& keyspace, const Membership& members
   });
 }
 
+bool Survey::is_repair_due(const Keyspace& keyspace, const ReplicaInfo& replica,
+                           const Membership& members) const {
+  const auto found = replicas_.find(replica.id);
+  if (found == replicas_.end() || !found->second.wants_repair || replica.leaving) return false;
+  const auto works = [&](const ReplicaInfo& other) {
+    return state_of(other, members) == "voter" && progress_of(other.id)->dispute.empty();
+  };
+  return has_leader(keyspace) &&
+         std::cmp_greater(2 * std::ranges::count_if(keyspace.replicas, works), keyspace.staying());
+}
+
+std::string Survey::damage_of(const Keyspace& keyspace, const ReplicaInfo& replica,
+                              const Membership& members) const {
+  const auto found = replicas_.find(replica.id);
+  if (found == replicas_.end() || replica.leaving) return "";
+  if (!found->second.is_damaged) return found->second.progress.dispute;
+  std::string text = fmt::format("on {}, {}", replica.node_name, found->second.problem);
+  if (!found->second.wants_repair) return text;
+  if (!is_repair_due(keyspace, replica, members))
+    return text + "; it is not repaired while the other replicas are not a healthy majority";
+  return text + "; it is repaired as soon as that node has room for a second copy";
+}
+
 std::string Survey::problem_of(const Keyspace& keyspace, const Membership& members) const {
+  std::string problem = outage_of(keyspace, members);
+  for (const ReplicaInfo& replica : keyspace.replicas) {
+    const std::string damage = damage_of(keyspace, replica, members);
+    if (problem.find(damage) != std::string::npos) continue;
+    problem += (problem.empty() ? fmt::format("'{}' is degraded; ", keyspace.name) : "; ") + damage;
+  }
+  return problem;
+}
+
+std::string Survey::outage_of(const Keyspace& keyspace, const Membership& members) const {
   // A restored keyspace may be a failed recovery, whose survivors still have its data.
   const auto is_lost = [&](const ReplicaInfo& r) { return state_of(r, members) == "lost"; };
   if (!keyspace.is_restored && std::ranges::all_of(keyspace.replicas, is_lost)) {
@@ -271,7 +307,8 @@ std::string Survey::problem_of(const Keyspace& keyspace, const Membership& membe
           fmt::format("{0} does not respond: start it. If its disk is lost, start it empty and run "
                       "'kvstore-client member rebuild {0}'",
                       node));
-    } else if (state == "lost" && serves && !replica.leaving) {
+    } else if (state == "lost" && serves && !replica.leaving &&
+               !is_repair_due(keyspace, replica, members)) {
       causes.push_back(fmt::format("the replica on {} is lost: {}", node,
                                    replacement_advice(keyspace, node, members)));
     }
@@ -319,8 +356,10 @@ ordered_json Survey::describe(const Keyspace& keyspace, const Membership& member
     out["backup_time_ms"] = progress.backup_time_ms;
   }
   describe_settings(keyspace, &out);
-  if (const std::string problem = problem_of(keyspace, members); !problem.empty())
+  if (const std::string problem = problem_of(keyspace, members); !problem.empty()) {
     out["problem"] = problem;
+    if (out["status"] == "ok") out["status"] = "degraded";
+  }
   if (has_lost_quorum(keyspace, members)) out["quorum_lost"] = true;
   if (is_move_blocked(keyspace, members)) out["move_blocked"] = true;
   return out;

@@ -41,6 +41,9 @@ class Survey {
   const ReplicaProgress* progress_of(raft::NodeId replica) const;
   // Returns a replica that may have data, but has not reported.  Null if there is none.
   const ReplicaInfo* find_silent(const Keyspace& keyspace, const Membership& members) const;
+  // Returns true if the replica asks for its repair, and a majority serves without it.
+  bool is_repair_due(const Keyspace& keyspace, const ReplicaInfo& replica,
+                     const Membership& members) const;
   Placement::Findings findings(const Catalog& catalog, const Membership& members) const;
   // These return a keyspace, and the response of keyspace.list, as VERBS.md describes them.
   nlohmann::ordered_json describe(const Keyspace& keyspace, const Membership& members) const;
@@ -55,6 +58,7 @@ class Survey {
     ReplicaProgress progress;
     std::string problem;
     bool lacks_space = false;
+    bool is_damaged = false, wants_repair = false;
     std::set<std::string> voters = {};  // the names of their nodes
   };
 
@@ -64,6 +68,11 @@ class Survey {
   // A replica must leave before it is built again.  Returns true if the others are no majority.
   bool is_rebuild_blocked(const Keyspace& keyspace, const Membership& members) const;
   bool is_move_blocked(const Keyspace& keyspace, const Membership& members) const;
+  // Describes the damage of a replica, with the state of its repair.  Returns "" if it is intact.
+  std::string damage_of(const Keyspace& keyspace, const ReplicaInfo& replica,
+                        const Membership& members) const;
+  // Returns why too few replicas work, or "".
+  std::string outage_of(const Keyspace& keyspace, const Membership& members) const;
   // Returns the cause and the remedy, or "" if the keyspace needs no attention.
   std::string problem_of(const Keyspace& keyspace, const Membership& members) const;
   nlohmann::ordered_json describe_replica(const ReplicaInfo& replica, const ReplicaInfo* leader,

@@ -16,6 +16,8 @@
 namespace kvstore::node {
 namespace {
 
+constexpr uint64_t kAutomaticChangeMs = 2'000;
+
 std::string required_text(auth::Arguments* arguments, const char* field) {
   std::string text = arguments->text(field).value_or("");
   if (text.empty()) arguments->fail(fmt::format("'{}' is required", field));
@@ -249,6 +251,17 @@ void KeyspaceVerbs::plan_moves(ControlPtr control, const Status& arguments, cons
     };
     change(std::move(call), edit, respond_with_moves);
   });
+}
+
+void KeyspaceVerbs::change_automatically(std::function<void(Placement*)> edit) {
+  ControlPtr call = own_request(Addressee::kCluster, "keyspace.move", {},
+                                ctx_.now_ms() + kAutomaticChangeMs, [](ControlOutcome&&) {});
+  call->may_forward = false;
+  const auto apply = [run = std::move(edit)](Placement* placement) {
+    run(placement);
+    return Status();
+  };
+  change(std::move(call), apply, respond_with_moves);
 }
 
 // A refusal must not rest on an old catalog, so the leader first confirms that it is current.

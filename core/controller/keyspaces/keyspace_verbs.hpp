@@ -48,6 +48,8 @@ class KeyspaceVerbs {
 
   // Confirms the leadership and asks the members.  Fails the call instead if that takes too long.
   void survey(ControlPtr control, std::function<void(ControlPtr, const Survey&)> respond);
+  // Tries once to make a change that no client has asked for.
+  void change_automatically(std::function<void(Placement*)> edit);
   // Repeats the surveys of the requests that wait for the members.
   void tick();
 

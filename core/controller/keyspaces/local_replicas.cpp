@@ -62,7 +62,7 @@ std::vector<uint64_t> LocalReplicas::removed() const {
 void LocalReplicas::describe(ControlPtr control, uint64_t token) const {
   nlohmann::json replicas = nlohmann::json::object();
   for (const auto& [id, local] : replicas_) {
-    const auto& [view, progress, problem, lacks_space] = local;
+    const auto& [view, progress, problem, lacks_space, loss] = local;
     const char* state = view && serves_requests(*view) ? "voter" : "joining";
     replicas[std::to_string(id.value)] = {
         {"state", problem.empty() ? state : "lost"},
@@ -79,6 +79,9 @@ void LocalReplicas::describe(ControlPtr control, uint64_t token) const {
         {"last_index", progress.last.index.value},
         {"is_primary", progress.is_primary},
         {"lacks_space", lacks_space},
+        {"is_damaged", loss != Loss::kMissing},
+        {"wants_repair", loss == Loss::kRepairable},
+        {"dispute", progress.dispute},
         {"voters", view ? view->voters : std::vector<std::string>()},
         {"problem", problem}};
   }
@@ -97,7 +100,10 @@ std::string LocalReplicas::problem() const {
     const Keyspace* keyspace = catalog_->keyspace_of(id);
     if (keyspace == nullptr || keyspace->find(id)->leaving) continue;
     if (!local.problem.empty()) {
-      problems.push_back(fmt::format("the replica of '{}' is lost", keyspace->name));
+      problems.push_back(fmt::format("the replica of '{}' is {}", keyspace->name,
+                                     local.loss == Loss::kMissing ? "lost" : "damaged"));
+    } else if (!local.progress.dispute.empty()) {
+      problems.push_back(fmt::format("in '{}', {}", keyspace->name, local.progress.dispute));
     } else if (local.view && serves_requests(*local.view) && !local.view->leader) {
       problems.push_back(fmt::format("'{}' has no leader", keyspace->name));
     }

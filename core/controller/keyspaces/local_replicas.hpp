@@ -35,11 +35,15 @@ struct ReplicaProgress {
   uint64_t copy_bytes = 0;      // an estimate of the disk space that a copy needs
   raft::LogId last = {};        // of its log
   bool is_primary = true;       // not a standby, and not fenced
+  std::string dispute = {};     // Integrity::problem
   bool operator==(const ReplicaProgress&) const = default;
 };
 
 // Returns "off", "observe" or "on".
 const char* auth_mode_of(const AppliedReport& applied);
+
+// Why a replica cannot run.
+enum class Loss : uint8_t { kMissing, kDamaged, kRepairable };
 
 class LocalReplicas {
  public:
@@ -47,15 +51,15 @@ class LocalReplicas {
       : ctx_(ctx), catalog_(catalog), reserve_(reserve) {}
 
   void on_view(const NodeView& view) {
-    replicas_[view.id].view = view;
+    if (replicas_[view.id].problem.empty()) replicas_[view.id].view = view;
     next_report_ms_ = 0;
   }
   void on_progress(raft::NodeId replica, const ReplicaProgress& progress) {
-    replicas_[replica].progress = progress;
+    if (replicas_[replica].problem.empty()) replicas_[replica].progress = progress;
   }
-  // The replica has no files.  `problem` says why, and what to do.
-  void on_lost(raft::NodeId replica, std::string problem) {
-    replicas_[replica].problem = std::move(problem);
+  // The replica has no usable files.  `problem` says why.  Its later reports are ignored.
+  void on_lost(raft::NodeId replica, std::string problem, Loss loss = Loss::kMissing) {
+    replicas_[replica] = {{}, {}, std::move(problem), false, loss};
   }
   // A joining replica has aborted a snapshot that did not fit, or has more room now.
   void on_lacks_space(raft::NodeId replica, bool lacks) { replicas_[replica].lacks_space = lacks; }
@@ -73,6 +77,7 @@ class LocalReplicas {
     ReplicaProgress progress;
     std::string problem;  // set if it is lost
     bool lacks_space = false;
+    Loss loss = Loss::kMissing;
   };
 
   std::vector<uint64_t> removed() const;

@@ -260,6 +260,24 @@ void Placement::renew(raft::NodeId replica) {
   }
 }
 
+void Placement::repair(raft::NodeId replica) {
+  for (Keyspace& keyspace : catalog_.keyspaces) {
+    const ReplicaInfo* old = keyspace.find(replica);
+    if (old != nullptr && !old->leaving) (void)move_to(&keyspace, *old, old->node_name);
+  }
+}
+
+void Placement::change_id(raft::NodeId former, const Host& node) {
+  for (std::vector<Keyspace>* groups : {&catalog_.keyspaces, &catalog_.predecessors}) {
+    for (Keyspace& keyspace : *groups) {
+      for (ReplicaInfo& replica : keyspace.replicas) {
+        if (replica.node == former && replica.node_name == node.name) replica.node = node.id;
+      }
+    }
+  }
+  if (catalog_.drained.erase(former) != 0) catalog_.drained.insert(node.id);
+}
+
 Result<const Host*> Placement::named_host(const std::string& name) const {
   const auto found = std::ranges::find(hosts_, name, &Host::name);
   if (found != hosts_.end()) return &*found;

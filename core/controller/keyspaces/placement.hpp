@@ -73,6 +73,10 @@ class Placement {
   // Builds a replica again that its group had removed before it learned that the move was
   // cancelled.
   void renew(raft::NodeId replica);
+  // Builds a replica again on its node, unless it is leaving or the move is not possible now.
+  void repair(raft::NodeId replica);
+  // The node has rejoined with a new id, and still has the files of its replicas.
+  void change_id(raft::NodeId former, const Host& node);
 
   // Returns the keyspace for a change of its settings.
   Result<Keyspace*> find(const std::string& name);

@@ -20,6 +20,9 @@ struct ClusterOptions {
   std::function<Status(const raft::Configuration&)> restore_cluster;
   wire::BackupMoment backup;  // of that backup; see Bootstrap
   MembershipPolicy membership;
+  // During a repair: the damaged member that this node replaces, and what it reports meanwhile.
+  raft::NodeId former_id;
+  std::string repair_problem;
 };
 
 }  // namespace kvstore::node

@@ -28,6 +28,7 @@ Formation::Formation(Context& ctx, const ClusterOptions& options, const PeerDire
                  options.restore_cluster != nullptr, options.cluster_token) {
   ctx_.mutable_identity().initial_members = bootstrap_.list_hash();
   ctx_.mutable_identity().backup = options_.backup;
+  ctx_.mutable_identity().former_id = options_.former_id;
 }
 
 void Formation::tick(uint64_t now_ms) {
@@ -52,7 +53,7 @@ void Formation::tick(uint64_t now_ms) {
     return options_.restore_cluster ? restore_cluster(decision.voters)
                                     : create_cluster(decision.voters);
   }
-  no_cluster_ = std::move(decision.waiting);
+  no_cluster_ = options_.former_id ? options_.repair_problem : std::move(decision.waiting);
   if (!no_cluster_.empty()) return;
   no_cluster_ = "this node does not belong to a cluster";
   if (!peers_.refusal().empty()) {

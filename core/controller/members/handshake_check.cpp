@@ -16,6 +16,18 @@ bool is_removal(const Status& why) {
   return why.code() == Code::kClosed && why.message().find(kWasRemoved) != std::string::npos;
 }
 
+wire::ClusterId recovered_cluster_id(const wire::ClusterId& old, wire::ClusterId random) {
+  uint64_t hash = provisional_id(cluster_id_text(old)).value;
+  // The bytes up to the variant of the UUID stay.
+  for (size_t i = 9; i < random.size(); ++i, hash >>= 8) random[i] = static_cast<uint8_t>(hash);
+  return random;
+}
+
+bool is_recovered_from(const std::vector<wire::ClusterId>& recoveries, const wire::ClusterId& old) {
+  return std::ranges::any_of(
+      recoveries, [&old](const wire::ClusterId& id) { return is_recovered_from(id, old); });
+}
+
 bool claims_us(const Identity& self, const wire::Handshake& remote) {
   if (!self.joined() || remote.cluster == wire::ClusterId{} || remote.cluster == self.cluster) {
     return false;
@@ -62,6 +74,10 @@ Status validate_handshake(const Identity& self, const Membership& membership,
     return {Code::kInvalid, fmt::format("{} has the same id as {}: was a data directory copied?",
                                         remote.name, self.name)};
   }
+  if (remote.former_node != 0 && membership.find({remote.former_node}) != nullptr &&
+      remote.cluster == wire::ClusterId{}) {
+    return {Code::kConflict, fmt::format("'{}' is damaged, and waits for its repair", remote.name)};
+  }
   if (dialed && dialed != id) {
     const MemberInfo* wanted = membership.find(dialed);
     if (wanted != nullptr && wanted->name == remote.name) {
@@ -73,7 +89,10 @@ Status validate_handshake(const Identity& self, const Membership& membership,
                         remote.name, id.value, dialed.value)};
   }
   bool remote_joined = remote.cluster != wire::ClusterId{};
-  if (self.joined() && remote_joined && self.cluster != remote.cluster) {
+  // A member that was declared lost is told of its removal below, so that it stops serving.
+  const bool was_lost =
+      membership.is_removed(id) && is_recovered_from(membership.recoveries(), remote.cluster);
+  if (self.joined() && remote_joined && self.cluster != remote.cluster && !was_lost) {
     return {Code::kIncompatible, fmt::format("'{}' belongs to cluster {}, '{}' to cluster {}",
                                              self.name, cluster_id_text(self.cluster), remote.name,
                                              cluster_id_text(remote.cluster))};

@@ -25,6 +25,15 @@ bool is_removal(const Status& why);
 // Names are not compared, because names such as node1 occur in many clusters.
 bool claims_us(const Identity& self, const wire::Handshake& remote);
 
+// Returns the id of a cluster after its recovery.  One half is random, and the other shows where it
+// came from.
+wire::ClusterId recovered_cluster_id(const wire::ClusterId& old, wire::ClusterId random);
+inline bool is_recovered_from(const wire::ClusterId& cluster, const wire::ClusterId& old) {
+  return cluster == recovered_cluster_id(old, cluster);
+}
+// Returns true if any of these recoveries has ended the cluster `old`.
+bool is_recovered_from(const std::vector<wire::ClusterId>& recoveries, const wire::ClusterId& old);
+
 // A version that is too old refuses a handshake in wire::decode_handshake(), before it knows any
 // names. Returns such a refusal with the names and the remedy, and any other one unchanged.
 Status explain_refusal(const Identity& self, const Membership& membership, raft::NodeId dialed,

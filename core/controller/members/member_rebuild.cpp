@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "base/log.hpp"
 #include "controller/keyspaces/catalog_barrier.hpp"
 #include "node/auth/documents.hpp"
 #include "node/json_bytes.hpp"
@@ -19,6 +20,7 @@ namespace {
 
 // A rejected connection is tried again well within this time.
 constexpr uint64_t kNamesakeAgeMsMax = 15'000;
+constexpr uint64_t kRepairIntervalMs = 1'000;
 
 // A disk that is not mounted looks empty too.
 Status endangers_keyspaces(const std::string& name, const std::vector<std::string>& keyspaces) {
@@ -41,6 +43,13 @@ bool has_quorum_without(raft::NodeId node, const Keyspace& keyspace, const Membe
   return 2 * working > std::max(voters_max, keyspace.staying());
 }
 
+Status readmit(raft::NodeId member, const Admission& admission, Membership* membership,
+               raft::Configuration* configuration) {
+  configuration->remove(member);
+  membership->remove(member);
+  return membership->admit(admission);
+}
+
 }  // namespace
 
 void MemberRebuild::on_empty_node(const wire::Handshake& handshake) {
@@ -48,7 +57,52 @@ void MemberRebuild::on_empty_node(const wire::Handshake& handshake) {
   std::erase_if(namesakes_, [&](const auto& one) { return members.find(one.first) == nullptr; });
   const MemberInfo* member = members.find_name(handshake.name);
   if (member != nullptr && member->id.value != handshake.node)
-    namesakes_[member->id] = {handshake.raft_address, ctx_.now_ms(), handshake.version_max};
+    namesakes_[member->id] = {handshake.raft_address, ctx_.now_ms(), handshake.version_max,
+                              handshake.former_node == member->id.value};
+}
+
+bool MemberRebuild::awaits_repair(raft::NodeId member) const {
+  const auto found = namesakes_.find(member);
+  return found != namesakes_.end() && found->second.is_repair &&
+         ctx_.now_ms() <= found->second.heard_ms + kNamesakeAgeMsMax;
+}
+
+void MemberRebuild::tick(uint64_t now_ms) {
+  if (now_ms < next_repair_ms_ || !ctx_.raft().leader_ready() ||
+      ctx_.raft().configuration_change_pending())
+    return;
+  next_repair_ms_ = now_ms + kRepairIntervalMs;
+  for (const MemberInfo& member : ctx_.membership().members()) {
+    if (awaits_repair(member.id)) repair(member.id);
+    return_replicas(member);
+  }
+}
+
+void MemberRebuild::repair(raft::NodeId member) {
+  const std::string name = ctx_.membership().find(member)->name;
+  const auto edit = [=, this, voters = std::make_shared<VoterCheck>(ctx_)](
+                        Membership* membership, raft::Configuration* configuration) {
+    const Result<Plan> found = plan(name, Survey());
+    if (!found || found->old != member || !awaits_repair(member))
+      return Status(Code::kConflict, "the member no longer waits for a repair");
+    const Status status = readmit(member, found->admission, membership, configuration);
+    return status.ok() ? voters->check(*configuration) : status;
+  };
+  manager_.enqueue(edit, next_repair_ms_, [name](const Status& status) {
+    if (status.ok()) KVS_LOG(kWarn, "repair", "'{}' is damaged, and rejoins with a new id", name);
+  });
+}
+
+void MemberRebuild::return_replicas(const MemberInfo& member) {
+  raft::NodeId former = ctx_.identity().former_id;
+  if (member.id != ctx_.identity().id) {
+    const PeerInfo* peer = peers_.find(member.id);
+    former = {peer != nullptr ? peer->handshake.former_node : 0};
+  }
+  if (!ctx_.membership().is_removed(former) || !catalog_->mentions(former)) return;
+  keyspaces_.change_automatically([former, member](Placement* placement) {
+    placement->change_id(former, {member.id, member.name});
+  });
 }
 
 bool MemberRebuild::responds(raft::NodeId node) const {
@@ -96,6 +150,7 @@ Result<MemberRebuild::Plan> MemberRebuild::plan(const std::string& name,
   }
   plan.admission.address = namesake->second.address;
   plan.old = member->id;
+  if (namesake->second.is_repair) return plan;
   for (const Keyspace& keyspace : catalog_->keyspaces) {
     const Keyspace* old = catalog_->predecessor(keyspace.name);
     const bool is_survivor = old != nullptr && old->staying_on(name) != nullptr;
@@ -148,9 +203,7 @@ void MemberRebuild::replace(ControlPtr control, const Request& request, const Su
     if (!found->old || request.is_dry_run) return Status();
     if (!request.force && !found->without_quorum.empty())
       return endangers_keyspaces(request.name, found->without_quorum);
-    configuration->remove(found->old);
-    membership->remove(found->old);
-    Status status = membership->admit(found->admission);
+    Status status = readmit(found->old, found->admission, membership, configuration);
     if (status.ok()) status = call->voters.check(*configuration);
     return status.ok() ? call->barrier.check() : status;
   };

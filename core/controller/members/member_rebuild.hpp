@@ -30,12 +30,16 @@ class MemberRebuild {
   // The verb cluster.rebuild.  One change removes the member and admits its name, so that an
   // interruption cannot lose its address or its role.
   void rebuild(ControlPtr control);
+  // Does the same for a damaged member that asks for it, and then returns its replicas to it.
+  void tick(uint64_t now_ms);
+  bool awaits_repair(raft::NodeId member) const;
 
  private:
   struct Namesake {
     std::string address;
     uint64_t heard_ms = 0;
     uint32_t level_max = 0;
+    bool is_repair = false;  // it is the member itself, and still has its other replicas
   };
   struct Request {
     std::string name;
@@ -48,6 +52,8 @@ class MemberRebuild {
     std::vector<std::string> without_quorum = {};  // those of them that cannot do without it
   };
 
+  void repair(raft::NodeId member);
+  void return_replicas(const MemberInfo& member);
   void replace(ControlPtr control, const Request& request, const Survey& survey);
   Result<Plan> plan(const std::string& name, const Survey& survey) const;
   uint32_t level_without(const std::string& name) const;
@@ -62,6 +68,7 @@ class MemberRebuild {
   MemberChanges& changes_;
 
   std::map<raft::NodeId, Namesake> namesakes_;  // by the id of the member
+  uint64_t next_repair_ms_ = 0;
 };
 
 }  // namespace kvstore::node

@@ -13,7 +13,7 @@ Status Hosting::update(const CatalogPtr& catalog) {
   // Save first: a restart with an older catalog would miss the files of a deleted replica.
   if (catalog->version > record_.catalog->version) note(save({catalog, record_.newest_created}));
   note(destroy_dropped());
-  stop_predecessors();
+  stop_unusable();
   note(create_new());
   for (const Keyspace& keyspace : record_.catalog->keyspaces) note(start_oldest(keyspace));
   return first;
@@ -30,6 +30,7 @@ Status Hosting::destroy_dropped() {
   std::erase_if(lost_, is_dropped);
   for (const raft::NodeId id : std::set(on_disk_)) {
     if (!is_dropped(id)) continue;
+    if (port_->is_damaged(id) && port_->awaits_successor(id)) continue;
     running_.erase(id);
     if (Status s = port_->destroy(id); !s.ok()) return s;
     on_disk_.erase(id);
@@ -37,7 +38,10 @@ Status Hosting::destroy_dropped() {
   return Status();
 }
 
-void Hosting::stop_predecessors() {
+void Hosting::stop_unusable() {
+  for (const raft::NodeId id : on_disk_) {
+    if (port_->is_damaged(id) && running_.erase(id) != 0) port_->stop(id);
+  }
   for (const Keyspace& old : record_.catalog->predecessors) {
     for (const ReplicaInfo& replica : old.replicas) {
       if (running_.erase(replica.id) != 0) port_->stop(replica.id);
@@ -72,7 +76,7 @@ Status Hosting::start_oldest(const Keyspace& keyspace) {
   raft::NodeId oldest;
   for (const ReplicaInfo& replica : keyspace.replicas) {
     if (replica.node != node_ || replica.id > record_.newest_created) continue;
-    if (!on_disk_.contains(replica.id)) {
+    if (!on_disk_.contains(replica.id) || port_->is_damaged(replica.id)) {
       if (lost_.insert(replica.id).second) port_->on_lost(keyspace, replica.id);
     } else if (!oldest || replica.id < oldest) {
       oldest = replica.id;

@@ -30,12 +30,16 @@ class HostingPort {
   // CANCELLED if the restore is put off.
   virtual Status create(const Keyspace& keyspace, raft::NodeId replica) = 0;
   virtual Status start(const CatalogPtr& catalog, raft::NodeId replica) = 0;
-  // Stops a replica of a predecessor, and keeps its files.
+  // Stops a damaged replica or one of a predecessor, and keeps its files.
   virtual void stop(raft::NodeId replica) = 0;
   // Stops the replica if it runs, and deletes its files.  The deletion may finish later.
   virtual Status destroy(raft::NodeId replica) = 0;
-  // The files of the replica are gone.  It must be moved or built again.
+  // The files of the replica are gone or damaged.  It must be moved or built again.
   virtual void on_lost(const Keyspace& keyspace, raft::NodeId replica) = 0;
+  // Once this is true, it stays so until destroy(), also after a restart.
+  virtual bool is_damaged(raft::NodeId replica) const = 0;
+  // Returns true if a damaged replica must keep its files, although the catalog has dropped it.
+  virtual bool awaits_successor(raft::NodeId replica) = 0;
 };
 
 class Hosting {
@@ -54,7 +58,7 @@ class Hosting {
  private:
   Status save(const HostingRecord& record);
   Status destroy_dropped();
-  void stop_predecessors();
+  void stop_unusable();
   Status create_new();
   Status start_oldest(const Keyspace& keyspace);
 

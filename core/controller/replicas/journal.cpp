@@ -119,6 +119,15 @@ Status Journal::start() {
   return file_->write({}, /*syncs=*/true);
 }
 
+Status Journal::start_again() {
+  end_ = {{1}, 0};
+  compacted_bytes_ = 0;
+  for (auto& [replica, member] : members_) {
+    if (Status s = sync_member(replica, &member); !s.ok()) return s;
+  }
+  return flush();
+}
+
 // ---- Members
 
 Status Journal::check(raft::NodeId replica, const WritableLog& log) const {

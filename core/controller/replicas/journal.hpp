@@ -51,6 +51,8 @@ class Journal {
 
   Status restore(const raft::Entry& record);
   Status start();
+  // Continues in a file that is now empty.  On return, no member needs the old one.
+  Status start_again();
 
   bool has_records(raft::NodeId replica) const { return members_.contains(replica); }
   // Before attach().  CORRUPT if the records show that the log or the journal is an old copy.

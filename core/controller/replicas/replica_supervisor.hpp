@@ -20,6 +20,9 @@ class ReplicaSupervisor final : public Supervisor {
  private:
   void tick(uint64_t now_ms) override;
   void on_applied() override { keeper_.maybe_set_quota(); }
+  bool awaits_voter() const override {
+    return group_.ctx.raft().configuration().voter_count() < keeper_.keyspace().staying();
+  }
   Advice advice() const override;
   std::string address_of(const MemberInfo& member) const override;
   void describe(nlohmann::ordered_json* status) const override;

@@ -36,7 +36,8 @@ enum : uint8_t {
   kStoreQuota = 18,
   kMirror = 19,
   kAlarmChange = 20,
-  kSharedLeaseGrant = 21
+  kSharedLeaseGrant = 21,
+  kPartCheckpoint = 22
 };
 
 constexpr uint32_t kKnownFlags =
@@ -124,7 +125,13 @@ struct Writer {
     e.u8(kSweepUploads);
     e.u64(sweep.idle_before_ms);
   }
-  void operator()(const Checkpoint&) { e.u8(kCheckpoint); }
+  void operator()(const Checkpoint& checkpoint) {
+    if (checkpoint.part_bytes == 0) return e.u8(kCheckpoint);
+    e.u8(kPartCheckpoint);
+    e.varint(checkpoint.part_bytes);
+    e.u32(checkpoint.table);
+    e.bytes(checkpoint.key);
+  }
   void operator()(const Compact& compact) {
     e.u8(compact.watchable ? kWatchableCompact : kCompact);
     e.u64(compact.revision);
@@ -226,6 +233,11 @@ class CommandReader {
       lease.generation = in_.varint();
     }
     return end;
+  }
+  Checkpoint part_checkpoint() {
+    Checkpoint part{in_.varint(), in_.u32(), std::string(in_.bytes())};
+    if (part.part_bytes == 0) in_.fail();
+    return part;
   }
   AlarmChange alarm_change() {
     const Alarm alarm{static_cast<Alarm::Kind>(in_.u8()), in_.u64()};
@@ -428,8 +440,8 @@ uint32_t raised_level(Bytes encoded) {
 }
 
 bool is_checkpoint(Bytes encoded) {
-  return encoded.size() == kKindOffset + 1 && encoded[0] == kCommandFormat &&
-         encoded[kKindOffset] == kCheckpoint;
+  return encoded.size() > kKindOffset && encoded[0] == kCommandFormat &&
+         (encoded[kKindOffset] == kCheckpoint || encoded[kKindOffset] == kPartCheckpoint);
 }
 
 Result<DecodedCommand> decode_command(Bytes bytes) {
@@ -466,7 +478,8 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
       out.command = SweepUploads{d.u64()};
       break;
     case kCheckpoint:
-      out.command = Checkpoint{};
+    case kPartCheckpoint:
+      out.command = kind == kCheckpoint ? Checkpoint{} : reader.part_checkpoint();
       break;
     case kCompact:
     case kWatchableCompact:

@@ -3,8 +3,10 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 
 #include "kv/store.hpp"
+#include "kv/types.hpp"
 
 namespace kvstore::kv {
 
@@ -14,9 +16,12 @@ struct StateHash {
   uint64_t revision = 0;
   uint64_t pairs = 0;  // in all tables
   uint64_t hash = 0;   // XXH3-64 over every pair, length-prefixed, by space and key
+  std::optional<Checkpoint> next_part = {};  // none: it has reached the end of the state
 };
 
-// Reads the whole view.  CANCELLED when `stop` returns true; it is polled every few pairs.
-Result<StateHash> hash_state(View& view, const std::function<bool()>& stop);
+// Reads the view, or a part of it.  CANCELLED when `stop` returns true; it is polled every few
+// pairs.
+Result<StateHash> hash_state(View& view, const std::function<bool()>& stop,
+                             const Checkpoint& part = {});
 
 }  // namespace kvstore::kv

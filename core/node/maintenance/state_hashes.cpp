@@ -13,7 +13,7 @@ StateHashes::~StateHashes() {
   fail_all(Code::kCancelled, "the node is stopping");
 }
 
-bool StateHashes::answer(uint64_t index, ControlPtr* control) const {
+bool StateHashes::answer(uint64_t index, ControlPtr* control, bool may_be_copy) const {
   for (const kv::StateHash& hash : kept_) {
     if (hash.index != index) continue;
     nlohmann::ordered_json out{{"index", hash.index},
@@ -21,6 +21,7 @@ bool StateHashes::answer(uint64_t index, ControlPtr* control) const {
                                {"revision", hash.revision},
                                {"pairs", hash.pairs},
                                {"hash", fmt::format("{:016x}", hash.hash)}};
+    if (may_be_copy) out["may_be_copy"] = true;
     std::exchange(*control, nullptr)->finish(Code::kOk, {}, text_of(out));
     return true;
   }
@@ -34,16 +35,16 @@ void StateHashes::add(const kv::StateHash& hash) {
   if (!kept_.empty() && kept_.back().index >= hash.index) return;
   kept_.push_back(hash);
   if (kept_.size() > kKept) kept_.pop_front();
-  std::erase_if(waiters_, [&](Waiter& w) { return answer(w.index, &w.control); });
+  std::erase_if(waiters_, [&](Waiter& w) { return answer(w.index, &w.control, w.may_be_copy); });
 }
 
-void StateHashes::wait(uint64_t index, ControlPtr control) {
-  if (answer(index, &control)) return;
+void StateHashes::wait(uint64_t index, ControlPtr control, bool may_be_copy) {
+  if (answer(index, &control, may_be_copy)) return;
   if (waiters_.size() >= kWaitersMax) {
     control->finish(Code::kBusy, "too many requests are waiting for a state hash");
     return;
   }
-  waiters_.push_back({index, std::move(control)});
+  waiters_.push_back({index, std::move(control), may_be_copy});
 }
 
 void StateHashes::expire(uint64_t now_ms) {

@@ -23,7 +23,8 @@ class StateHashes {
   void add(const kv::StateHash& hash);
   // Completes `control` with the state hash at `index` as soon as it is available. TIMEOUT at the
   // deadline; NOT_FOUND if the hash will never be available; BUSY if too many requests are waiting.
-  void wait(uint64_t index, ControlPtr control);
+  // `may_be_copy` is added to the response if it is set.
+  void wait(uint64_t index, ControlPtr control, bool may_be_copy = false);
   void expire(uint64_t now_ms);
   void fail_all(Code code, const std::string& message);
 
@@ -31,9 +32,10 @@ class StateHashes {
   struct Waiter {
     uint64_t index;
     ControlPtr control;
+    bool may_be_copy;
   };
   // Completes `control` if possible. Returns false if the hash may still arrive.
-  bool answer(uint64_t index, ControlPtr* control) const;
+  bool answer(uint64_t index, ControlPtr* control, bool may_be_copy) const;
 
   std::deque<kv::StateHash> kept_;  // ascending index
   std::vector<Waiter> waiters_;

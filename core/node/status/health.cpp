@@ -63,6 +63,10 @@ void Health::check(ControlPtr control) const {
     report("corruption", corrupt);
     checks["corruption"]["required"] = false;
   }
+  if (!ctx_.integrity().problem.empty()) {
+    report("integrity", ctx_.integrity().problem);
+    checks["integrity"]["required"] = false;
+  }
   if (ctx_.options().certificate_problem) {
     report("certificate", ctx_.options().certificate_problem());
     checks["certificate"]["required"] = false;

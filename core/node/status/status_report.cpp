@@ -215,6 +215,8 @@ std::string StatusReport::status_json(const Inquiry& inquiry) const {
   out["revision"] = ctx_.applied().revision;
   out["compacted_revision"] = ctx_.applied().compacted_revision;
   out["db_bytes"] = state_bytes_;
+  if (ctx_.options().verify_interval_ms != 0)
+    out["verified_time_ms"] = ctx_.integrity().verified_time_ms;
   if (inquiry.with_maintenance) add_maintenance(quota_usage(), ctx_, &out);
   ctx_.supervisor().describe(&out);
   add_levels(LevelCheck(ctx_, peers_), ctx_.applied().feature_level, &out);
@@ -240,6 +242,7 @@ std::string StatusReport::status_json(const Inquiry& inquiry) const {
   }
   out["members"] = std::move(members);
   out["source"] = from_leader ? "leader" : "local";
+  if (!ctx_.integrity().problem.empty()) out["problem"] = ctx_.integrity().problem;
   if (const std::string why = health_.missing_leader().why; !why.empty()) out["problem"] = why;
   return text_of(out);
 }

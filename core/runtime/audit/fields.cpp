@@ -23,7 +23,7 @@ constexpr const char* kTextArguments[] = {"name",  "user",    "role",    "label"
                                           "state", "node_id", "address", "alarm"};
 // Only for the verbs that move replicas.  In others, such a field could hold a password.
 constexpr const char* kNodeArguments[] = {"from", "to", "old", "new"};
-constexpr const char* kListArguments[] = {"roles", "access", "capabilities", "nodes"};
+constexpr const char* kListArguments[] = {"roles", "access", "capabilities", "nodes", "lost"};
 constexpr const char* kNumberArguments[] = {"id",     "ttl_ms",    "revision", "keys_max",
                                             "force",  "bytes_max", "learner",  "existing",
                                             "exists", "replicas",  "dry_run"};

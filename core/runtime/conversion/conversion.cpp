@@ -73,6 +73,7 @@ Status Conversion::check() {
 }
 
 Status Conversion::find_replicas() {
+  if (node_->former_id) return invalid("its repair has not finished");
   const Result<ReplicaFiles> files =
       read_replica_files(home_.data_dir, node_->id, keys_.keyring(), node_->has_hosted);
   if (!files) return files.status();

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <charconv>
 #include <cstring>
 #include <fstream>
 #include <mutex>
@@ -14,6 +15,7 @@
 #include "base/log.hpp"
 #include "runtime/data_dir/ballast.hpp"
 #include "runtime/data_dir/durable_file.hpp"
+#include "runtime/data_dir/identity_file.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
@@ -21,6 +23,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr const char* kDamageMarkName = "DAMAGED";
+constexpr const char* kRepairMarkName = "REPAIR";
 constexpr const char* kSalvagedText =
     "it was started with the file SALVAGE, so its state may have uncommitted writes";
 // There may be no peers left to rebuild the node from.
@@ -77,6 +80,43 @@ Status add_cause(const std::string& data_dir, std::string cause) {
 
 }  // namespace
 
+// REPAIR comes first, because it means nothing alone.  An old one must not apply to new damage.
+Status mark_for_repair(const std::string& folder, const std::string& cause, bool is_allowed) {
+  Status status;
+  if (is_allowed) {
+    status =
+        write_durable_file(folder, kRepairMarkName, fmt::format("{:016x}\n", make_node_id().value));
+  } else if (is_repair_requested(folder)) {
+    status = remove_durable_file(folder, kRepairMarkName);
+  }
+  return status.ok() ? add_cause(folder, cause) : status;
+}
+
+bool is_repair_requested(const std::string& folder) {
+  std::error_code ignored;
+  return fs::exists(fs::path(folder) / kRepairMarkName, ignored);
+}
+
+Result<raft::NodeId> read_successor_id(const std::string& folder) {
+  const std::string path = folder + "/" + kRepairMarkName;
+  const Result<std::string> text = read_whole_file(path);
+  if (!text) return text.status();
+  raft::NodeId id;
+  std::from_chars(text->data(), text->data() + text->size(), id.value, 16);
+  if (!id || is_provisional(id)) return corrupt(path + " is damaged");
+  return id;
+}
+
+Result<std::string> damage_of(const std::string& folder) {
+  const Result<std::vector<std::string>> causes = read_causes(folder);
+  if (!causes) return causes.status();
+  return causes->empty() ? "" : causes->front();
+}
+
+Status not_repaired(const std::string& reason) {
+  return {Code::kConflict, "it is not repaired automatically, because " + reason};
+}
+
 Result<bool> is_salvage_requested(const std::string& data_dir) {
   const std::string path = data_dir + "/SALVAGE";
   std::error_code error;
@@ -107,11 +147,11 @@ Status copy_for_salvage(const fs::path& from, const fs::path& to) {
 }
 
 Status mark_salvaged(const std::string& data_dir) {
-  return add_cause(data_dir, kSalvagedText);
+  return mark_for_repair(data_dir, kSalvagedText, /*is_allowed=*/false);
 }
 
 void mark_damaged(const std::string& data_dir, const Status& why) {
-  Status written = add_cause(data_dir, why.message());
+  Status written = mark_for_repair(data_dir, why.message(), /*is_allowed=*/false);
   if (!written.ok())
     KVS_LOG(kError, "server", "cannot mark the data directory as damaged: {}", written.message());
 }

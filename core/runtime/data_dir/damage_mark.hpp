@@ -9,11 +9,22 @@
 #include <string>
 
 #include "base/status.hpp"
+#include "raft/types.hpp"
 
 namespace kvstore::node::runtime {
 
 // Adds the reason to the file DAMAGED in the directory. Best effort: the disk may have failed.
 void mark_damaged(const std::string& data_dir, const Status& why);
+
+// Marks a data directory, or the folder of a replica.  `is_allowed` also creates the file REPAIR,
+// which has the id under which a node rejoins.
+Status mark_for_repair(const std::string& folder, const std::string& cause, bool is_allowed);
+bool is_repair_requested(const std::string& folder);
+Result<raft::NodeId> read_successor_id(const std::string& folder);
+// Returns the first cause in the mark, or "" if there is no mark.
+Result<std::string> damage_of(const std::string& folder);
+// Returns the error that explains why a repair is left to the operator.
+Status not_repaired(const std::string& reason);
 
 // Returns true if the operator has created the file SALVAGE. The node then applies its whole log,
 // even the entries that are not known to be committed, and stays away from the other members.

@@ -43,6 +43,9 @@ Result<IdentityFile> parse(const json& j) {
   out.feature_level = j.value("feature_level", uint32_t{0});
   out.removed = j.value("removed", false);
   out.has_hosted = j.value("has_hosted", false);
+  out.damage_time_ms = j.value("damage_time_ms", uint64_t{0});
+  out.former_id = {std::stoull(j.value("former_id", "0"), nullptr, 16)};
+  out.lacks_stores = j.value("lacks_stores", false);
   std::string cluster = j.at("cluster_id").get<std::string>();
   if (!cluster.empty()) {
     boost::uuids::uuid uuid = boost::uuids::string_generator()(cluster);
@@ -86,6 +89,9 @@ Status write_identity(const std::string& data_dir, const IdentityFile& identity)
   if (identity.feature_level != 0) j["feature_level"] = identity.feature_level;
   if (identity.removed) j["removed"] = true;
   if (identity.has_hosted) j["has_hosted"] = true;
+  if (identity.damage_time_ms != 0) j["damage_time_ms"] = identity.damage_time_ms;
+  if (identity.former_id) j["former_id"] = fmt::format("{:016x}", identity.former_id.value);
+  if (identity.lacks_stores) j["lacks_stores"] = true;
   return write_durable_file(data_dir, kIdentityName, j.dump(2) + "\n");
 }
 

@@ -30,6 +30,10 @@ struct IdentityFile {
   bool removed = false;  // from the cluster; the log may lack that entry
   // The file `keyspaces` exists.  Without it, the node could create a lost replica again.
   bool has_hosted = false;
+  // These three require kv::kRepairLevel.  See ../repair/README.md.
+  uint64_t damage_time_ms = 0;  // the Unix time at which damage was last found; 0: never
+  raft::NodeId former_id;       // set while `default` is being repaired
+  bool lacks_stores = false;    // the log and the state may still be those of `former_id`
 };
 
 // Returns nullopt if the file does not exist. CORRUPT, naming the file, if it cannot be parsed.

@@ -58,6 +58,7 @@ Replica::Process HostedReplica::adapt(Replica::Process process) {
   process.peer_metrics = nullptr;
   process.stop_step = &stop_step_;
   process.fatal = std::bind_front(&HostedReplica::on_fatal, this, process.fatal);
+  process.contain = std::bind_front(&HostedReplica::contain, this, process.contain);
   process.on_view = std::bind_front(&HostedReplica::on_view, this);
   process.save_identity = [](const Identity&) { return Status(); };  // the catalog has it
   process.after_round = std::bind_front(&HostedReplica::after_round, this);
@@ -108,7 +109,17 @@ void HostedReplica::on_disk_use(uint64_t free_bytes, uint64_t needed_bytes, bool
   replica_.on_disk_use(disk_use_, needed_bytes, is_low);
 }
 
+bool HostedReplica::contain(const StoredLog::Contain& quarantine, const Status& why) {
+  if (salvages_) return false;
+  // Stop voting and serving before doing anything that may block on the disk.
+  replica_.post([why](Node& node) { node.fail(why); });
+  if (!quarantine(why)) return false;
+  has_failed_ = true;
+  return true;
+}
+
 void HostedReplica::on_fatal(const FatalFn& stop_process, const Status& why) {
+  if (replica_.process().contain(why)) return;
   if (!salvages_) return stop_process(in_keyspace(options_.keyspace, why));
   std::call_once(first_failure_, [&] {
     log_not_salvaged(options_.keyspace, why);
@@ -147,7 +158,8 @@ void HostedReplica::after_round(const Node& node) {
                                  node.backup_time_ms(),
                                  copy_bytes,
                                  node.raft().log().last(),
-                                 !applied.mirror || applied.mirror->is_primary()};
+                                 !applied.mirror || applied.mirror->is_primary(),
+                                 node.integrity().problem};
   if (std::exchange(progress_, progress) != progress)
     report_([id = id_, progress](LocalReplicas& to) { to.on_progress(id, progress); });
   if (!has_view) return;

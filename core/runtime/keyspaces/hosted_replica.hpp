@@ -32,7 +32,7 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
   using Report = std::function<void(std::function<void(LocalReplicas&)>)>;
 
   // `process` is that of `default`, with the shared loop and sender.  The catalog of `topology`
-  // must list the replica.
+  // must list the replica.  A failure stops the process, unless `process.contain` takes it.
   HostedReplica(const Replica::Process& process, ReplicaOptions options, raft::NodeId id,
                 const TopologyPtr& topology, Report report);
   ~HostedReplica();
@@ -63,6 +63,7 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
 
  private:
   Replica::Process adapt(Replica::Process process);
+  bool contain(const StoredLog::Contain& quarantine, const Status& why);
   void on_fatal(const FatalFn& stop_process, const Status& why);
   void on_view(const NodeView& view);
   void after_round(const Node& node);

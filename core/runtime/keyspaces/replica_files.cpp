@@ -117,6 +117,25 @@ Status write_hosting_record(const std::string& data_dir, raft::NodeId node,
   return write_durable_file(data_dir, kHostingFile, bytes);
 }
 
+Status transfer_hosting_record(const std::string& data_dir, raft::NodeId former,
+                               raft::NodeId node) {
+  const std::string path = data_dir + "/" + kHostingFile;
+  if (::access(path.c_str(), F_OK) != 0 && errno == ENOENT) return Status();
+  const Result<std::string> old = read_whole_file(path);
+  if (!old) return old.status();
+  const Result<Bytes> content = wire::checked_content(*old, path.c_str());
+  if (!content) return content.status();
+  Decoder d(*content);
+  std::string bytes;
+  Encoder e(&bytes);
+  e.u8(d.u8());
+  if (d.u64() != former.value) return Status();
+  e.u64(node.value);
+  e.raw(d.raw(d.remaining()));
+  wire::append_checksum(&bytes);
+  return write_durable_file(data_dir, kHostingFile, bytes);
+}
+
 std::string replica_folder(const std::string& data_dir, const Keyspace& keyspace,
                            raft::NodeId replica) {
   return fmt::format("{}/replicas/{}.{}", data_dir, keyspace.name, replica.value);

@@ -59,11 +59,10 @@ const Keyspace* recorded_keyspace(const HostingRecord& record, raft::NodeId repl
 
 // ---- Starting and stopping
 
-ReplicaSet::ReplicaSet(Replica* home, const KeyringFile* keys,
-                       std::function<Status()> mark_has_hosted)
+ReplicaSet::ReplicaSet(Replica* home, const KeyringFile* keys, NodeCalls node_calls)
     : home_(home),
       keys_(keys),
-      mark_has_hosted_(std::move(mark_has_hosted)),
+      node_calls_(std::move(node_calls)),
       loop_("kvs-replicas", home->process().options->tick_ms),
       sender_(&loop_, home->process().peers) {}
 
@@ -88,7 +87,8 @@ Status ReplicaSet::claim(const ProcessOptions& options, const IdentityFile& node
   for (const auto& [id, folder] : folders_) {
     on_disk.insert(id);
     const Keyspace* keyspace = recorded_keyspace(files->record, id);
-    if (keyspace == nullptr) continue;
+    if (Status s = quarantine_.load(id, folder); !s.ok()) return s;
+    if (keyspace == nullptr || is_damaged(id)) continue;
     Status status =
         salvages ? check_keyspace_not_damaged(options_.data_dir, keyspace->name) : Status();
     if (status.ok()) status = read_holdings(folder).status();
@@ -106,11 +106,11 @@ Status ReplicaSet::open() {
   if (lacks_journal_ && !folders_.empty())
     KVS_LOG(kWarn, "keyspace", "salvaging without a journal: keyspaces may lack their last writes");
   if (!has_journal_ || lacks_journal_) return Status();
-  if (Status s = open_shared_log(); !s.ok()) return s;
+  if (Status s = open_shared_log(); !s.ok()) return give_up_journal(s);
   // No replica may start before all are checked: it could lack writes, and make new ones.
   for (const auto& [id, folder] : folders_) {
     const Keyspace* keyspace = recorded_keyspace(hosting_->record(), id);
-    if (keyspace == nullptr || omitted_.contains(id)) continue;
+    if (keyspace == nullptr || omitted_.contains(id) || is_damaged(id)) continue;
     const auto omit = [&, replica = id](const Status& why) {
       return omit_if_damaged(*keyspace, replica, why);
     };
@@ -123,6 +123,7 @@ Status ReplicaSet::open() {
 
 Status ReplicaSet::omit_if_damaged(const Keyspace& keyspace, raft::NodeId replica,
                                    const Status& outcome) {
+  if (!outcome.ok() && contain(replica, folders_.at(replica), outcome)) return Status();
   const Code code = outcome.code();
   const bool may_pass = code == Code::kNoSpace || code == Code::kNoMemory;
   if (!salvages_ || outcome.ok() || may_pass) return in_keyspace(keyspace.name, outcome);
@@ -266,6 +267,11 @@ std::vector<ReplicaSet::ReplicaPtr> ReplicaSet::running() const {
   std::lock_guard lock(mutex_);
   for (const auto& [id, replica] : running_) all.push_back(replica);
   return all;
+}
+
+bool ReplicaSet::catalog_mentions(raft::NodeId node) const {
+  const std::lock_guard lock(mutex_);
+  return catalog_->mentions(node);
 }
 
 void ReplicaSet::end_calls() const {

@@ -25,6 +25,7 @@
 #include "runtime/data_dir/identity_file.hpp"
 #include "runtime/keyspaces/copy_space.hpp"
 #include "runtime/keyspaces/hosted_replica.hpp"
+#include "runtime/keyspaces/quarantine.hpp"
 #include "runtime/keyspaces/replica_files.hpp"
 #include "runtime/keyspaces/shared_log.hpp"
 #include "runtime/keyspaces/shared_sender.hpp"
@@ -36,9 +37,18 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
  public:
   using ReplicaPtr = std::shared_ptr<HostedReplica>;
 
+  // What it needs of the node as a whole.  [any-thread]
+  struct NodeCalls {
+    std::function<Status()> mark_has_hosted;  // durably sets IdentityFile::has_hosted
+    FatalFn fatal;
+    // Returns true if the node repairs damage, and this error is of that kind.
+    std::function<bool(const Status&)> is_repairable;
+    // Records new damage.  Returns an error if there was too much for a repair.
+    std::function<Status()> count_damage;
+  };
+
   // `home` is the replica of `default`.  It and `keys` must outlive this object.
-  // `mark_has_hosted` durably sets IdentityFile::has_hosted.
-  ReplicaSet(Replica* home, const KeyringFile* keys, std::function<Status()> mark_has_hosted);
+  ReplicaSet(Replica* home, const KeyringFile* keys, NodeCalls node_calls);
 
   // Makes the checks that can refuse the start, and changes no file.
   Status claim(const ProcessOptions& options, const IdentityFile& node, bool salvages);
@@ -69,6 +79,7 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   };
   Result<Location> locate(Bytes keyspace, const NodeView& home) const;
   std::vector<ReplicaPtr> running() const;
+  bool catalog_mentions(raft::NodeId node) const;
   // See kvs_engine.calls_end.
   void end_calls() const;
   void on_topology(const TopologyPtr& topology);
@@ -85,9 +96,17 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   void stop(raft::NodeId replica) override;
   Status destroy(raft::NodeId replica) override;
   void on_lost(const Keyspace& keyspace, raft::NodeId replica) override;
+  bool is_damaged(raft::NodeId replica) const override;
+  bool awaits_successor(raft::NodeId replica) override;
+
+  // [any-thread] See StoredLog::Contain.
+  bool contain(raft::NodeId replica, const std::string& folder, const Status& why);
+  Status give_up_journal(const Status& why);
+  void verify_journal();
 
   void report(std::function<void(LocalReplicas&)> change);
-  // Handles the outcome of a step in starting a replica.  A salvage goes on without a damaged one.
+  // Handles the outcome of a step in starting a replica.  A salvage or a repair goes on without a
+  // damaged one.
   Status omit_if_damaged(const Keyspace& keyspace, raft::NodeId replica, const Status& outcome);
   void deliver();
   void run();
@@ -108,11 +127,12 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
 
   Replica* const home_;
   const KeyringFile* const keys_;
-  const std::function<Status()> mark_has_hosted_;
+  const NodeCalls node_calls_;
   RaftLoop loop_;
   SharedSender sender_;
   std::atomic<bool> has_replicas_{false};  // spares a cluster without keyspaces the mutex
   CopySpace space_;
+  Quarantine quarantine_;
 
   // The server's thread until start() returns, then `kvs-keyspaces`.
   raft::NodeId node_;
@@ -133,6 +153,7 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   std::string last_problem_;        // as logged
   bool lacks_room_ = false;         // in this pass of follow_catalog()
   bool must_repeat_ = false;
+  uint64_t next_journal_check_ms_ = 0;
   bool is_starting_ = true;  // on the server's thread
   std::thread thread_;
 

@@ -26,18 +26,22 @@ bool restores(const Keyspace& keyspace, raft::NodeId replica) {
 
 void ReplicaSet::run() {
   pthread_setname_np(pthread_self(), "kvs-keyspaces");
+  const std::chrono::milliseconds verify_interval(options_.node.verify_interval_ms);
   while (true) {
     {
       std::unique_lock lock(mutex_);
       const auto is_due = [this] { return has_work_ || is_stopping_; };
-      if (!must_repeat_) {
-        wake_.wait(lock, is_due);
-      } else {
+      if (must_repeat_) {
         wake_.wait_for(lock, kHostingRetry, is_due);
+      } else if (verify_interval.count() != 0) {
+        wake_.wait_for(lock, verify_interval / 10, is_due);
+      } else {
+        wake_.wait(lock, is_due);
       }
       if (is_stopping_) return;
     }
-    if (Status s = follow_catalog(); !s.ok()) return home_->process().fatal(s);
+    if (Status s = follow_catalog(); !s.ok()) return node_calls_.fatal(s);
+    if (verify_interval.count() != 0) verify_journal();
   }
 }
 
@@ -48,10 +52,10 @@ Status ReplicaSet::follow_catalog() {
     has_work_ = false;
     catalog = catalog_;
   }
-  lacks_room_ = false;
+  lacks_room_ = must_repeat_ = false;
   Status status = hosting_->update(catalog);
   drop_deleted_writes();
-  must_repeat_ = !close_unused(/*waits=*/false) || !status.ok();
+  must_repeat_ = !close_unused(/*waits=*/false) || !status.ok() || must_repeat_;
   if (status.code() == Code::kCancelled) return Status();  // a restore was put off
   const bool may_pass = status.code() == Code::kNoSpace || status.code() == Code::kNoMemory ||
                         (status.code() == Code::kBusy && lacks_room_);
@@ -126,7 +130,7 @@ Status ReplicaSet::open_shared_log() {
   if (shared_log_ != nullptr || lacks_journal_ || (!has_journal_ && !home_->shares_syncs()))
     return Status();
   auto log = std::make_unique<SharedLog>();
-  Status status = log->open(options_, *keys_, !has_journal_, home_->process().fatal);
+  Status status = log->open(options_, *keys_, !has_journal_, node_calls_.fatal);
   if (status.ok() && !has_journal_)
     status = write_hosting_record(options_.data_dir, node_, keys_->keyring(), hosting_->record(),
                                   /*has_journal=*/true);
@@ -161,7 +165,7 @@ Status ReplicaSet::save(const HostingRecord& record) {
 
 Status ReplicaSet::create(const Keyspace& keyspace, raft::NodeId replica) {
   Status status = make_room();
-  if (status.ok()) status = mark_has_hosted_();
+  if (status.ok()) status = node_calls_.mark_has_hosted();
   if (!status.ok()) return in_keyspace(keyspace.name, status);
   const Keyspace* predecessor = hosting_->record().catalog->predecessor(keyspace.name);
   if (predecessor != nullptr && restores(keyspace, replica))
@@ -218,6 +222,7 @@ Status ReplicaSet::recover(const Keyspace& keyspace, raft::NodeId replica,
 
 Replica::Process ReplicaSet::shared_process() {
   Replica::Process process = home_->process();
+  process.fatal = node_calls_.fatal;
   process.loop = &loop_;
   process.log_writer = shared_log_ ? shared_log_->writer() : nullptr;
   process.peers = &sender_;
@@ -242,7 +247,9 @@ Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
   };
   ReplicaOptions options = options_for(keyspace, id);
   if (options_.add_keyspace_metrics) options_.add_keyspace_metrics(&options);
-  ReplicaPtr replica(new HostedReplica(shared_process(), std::move(options), id, first,
+  Replica::Process process = shared_process();
+  process.contain = std::bind_front(&ReplicaSet::contain, this, id, options.data_dir);
+  ReplicaPtr replica(new HostedReplica(process, std::move(options), id, first,
                                        std::bind_front(&ReplicaSet::report, this)),
                      hand_back);
   if (Status s = replica->start(*keys_, options_.apis, salvages_); !s.ok()) {
@@ -250,6 +257,8 @@ Status ReplicaSet::start(const CatalogPtr& catalog, raft::NodeId id) {
     close_unused(/*waits=*/false);
     lock.lock();
     has_work_ = false;  // the next attempt waits for kHostingRetry
+    lock.unlock();
+    must_repeat_ = true;
     return omit_if_damaged(keyspace, id, s);
   }
   KVS_LOG(kInfo, "keyspace", "keyspace={} started in {}", keyspace.name, replica->folder());
@@ -270,7 +279,8 @@ void ReplicaSet::stop(raft::NodeId id) {
   const bool is_dropped = hosting_->record().catalog->has_dropped(id);
   replica->retire(
       {Code::kClosed, is_dropped ? "the keyspace was deleted, or its replica on this node was moved"
-                                 : "the keyspace is being recovered"});
+                      : is_damaged(id) ? "the replica on this node is damaged"
+                                       : "the keyspace is being recovered"});
   closing_.insert(id);
 }
 
@@ -282,9 +292,16 @@ Status ReplicaSet::destroy(raft::NodeId id) {
   }
   const std::string folder = folders_.at(id);
   if (Status s = remove_replica_folder(folder); !s.ok()) return s;
-  KVS_LOG(kInfo, "keyspace", "deleted {}", folder);
+  KVS_LOG(kInfo, "keyspace", "deleted {}{}", folder,
+          is_damaged(id) ? ", which was damaged and is no longer needed" : "");
   folders_.erase(id);
   space_.forget(id);
+  if (quarantine_.remove(id) && shared_log_ != nullptr) {
+    shared_log_->writer()->post([this] {  // that thread may be replacing the journal
+      SharedLog::remove_replaced(options_);
+      return Status();
+    });
+  }
   return Status();
 }
 
@@ -292,8 +309,12 @@ void ReplicaSet::on_lost(const Keyspace& keyspace, raft::NodeId replica) {
   if (salvages_ && options_.apis.empty()) return;  // --salvage copies only `default`
   std::string problem = replica_folder(options_.data_dir, keyspace, replica) + " is missing";
   const auto failed = failed_restores_.extract(replica);
-  if (restores(keyspace, replica) &&
-      hosting_->record().catalog->predecessor(keyspace.name) != nullptr) {
+  Loss loss = Loss::kMissing;
+  if (const auto damage = quarantine_.find(replica)) {
+    problem = fmt::format("{} is damaged ({})", folders_.at(replica), damage->cause);
+    loss = damage->wants_repair && options_.repairs ? Loss::kRepairable : Loss::kDamaged;
+  } else if (restores(keyspace, replica) &&
+             hosting_->record().catalog->predecessor(keyspace.name) != nullptr) {
     problem = "the recovery has failed, and has kept the surviving replicas" +
               (failed ? ": " + failed.mapped() : "");
   } else if (failed) {
@@ -302,9 +323,9 @@ void ReplicaSet::on_lost(const Keyspace& keyspace, raft::NodeId replica) {
     problem += "; if its restore has failed, delete the keyspace with --force, and create it again";
   }
   KVS_LOG(kError, "keyspace",
-          "keyspace={} has no replica on this node: {}; see 'kvstore-client cluster-status'",
-          keyspace.name, problem);
-  report([replica, problem](LocalReplicas& to) { to.on_lost(replica, problem); });
+          "keyspace={} has no replica on this node: {}; {}see 'kvstore-client cluster-status'",
+          keyspace.name, problem, loss == Loss::kRepairable ? "its repair is requested: " : "");
+  report([=](LocalReplicas& to) { to.on_lost(replica, problem, loss); });
 }
 
 }  // namespace kvstore::node::runtime

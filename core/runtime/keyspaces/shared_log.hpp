@@ -6,6 +6,7 @@
 #include "base/function_ref.hpp"
 #include "runtime/replica/log_writer.hpp"
 #include "runtime/replica/store_opener.hpp"
+#include "runtime/replica/store_verifier.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -15,15 +16,28 @@ class SharedLog {
   // Makes the checks that can refuse the start, and changes no file.
   static Status check(const ReplicaOptions& options);
   // `options` are those of `default`.
-  Status open(ReplicaOptions options, const KeyringFile& keys, bool may_create, FatalFn fatal);
+  Status open(const ReplicaOptions& options, const KeyringFile& keys, bool may_create,
+              FatalFn fatal);
   // See Journal::check().  `options` are those of the replica.  Call it before using writer().
   // If the replica's log does not open, `on_unreadable` decides the result.
   Status check_replica(raft::NodeId replica, const ReplicaOptions& options, const KeyringFile& keys,
                        FunctionRef<Status(const Status&)> on_unreadable) const;
   LogWriter* writer() { return &*writer_; }
 
+  // Checks the records in the background.  `on_error` runs on the writer's thread, before any other
+  // write.  If it returns an error, that is fatal.
+  void verify(std::function<Status(const Status&)> on_error, LogScan scan = {});
+  // Atomically exchanges the folder for a new one.  Call it from `on_error`, where it syncs the
+  // logs first, or instead of open(), where it drops all records.
+  Status replace(const ReplicaOptions& options, const KeyringFile& keys);
+  // Deletes the folder that replace() has left.
+  static void remove_replaced(const ReplicaOptions& options);
+
  private:
-  StoreOpener folder_;
+  Status open_store(ReplicaOptions options, const KeyringFile& keys, bool may_create,
+                    const char* folder);
+
+  std::optional<StoreOpener> folder_;
   plugin::LogStore store_;
   StoredLog file_{&store_};
   Journal journal_{&file_, {}};

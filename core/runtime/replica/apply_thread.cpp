@@ -70,10 +70,15 @@ void ApplyThread::apply(ApplyBatch batch) {
 }
 void ApplyThread::sync() {
   syncer_.replace([this] {
-    const Result<kvs_log_id> durable = store_->sync();
+    const Result<kvs_log_id> durable = sync_now();
     if (!durable) return callbacks_.fatal(durable.status());
     callbacks_.synced({{durable->term}, {durable->index}});
   });
+}
+
+Result<kvs_log_id> ApplyThread::sync_now() {
+  const std::lock_guard lock(sync_mutex_);
+  return store_->sync();
 }
 
 template <typename T, typename Function>
@@ -99,9 +104,9 @@ void ApplyThread::read_key_ttl(const std::string& key,
 void ApplyThread::read_namespaces(std::function<void(Result<std::vector<kv::Namespace>>)> done) {
   post_read(&kv::read_namespaces, std::move(done));
 }
-void ApplyThread::install(std::shared_ptr<plugin::Restore> restore, raft::SnapshotMeta meta,
+void ApplyThread::install(Replace replace, raft::SnapshotMeta meta,
                           std::function<void(const AppliedReport&)> done) {
-  worker_.push(Install{std::move(restore), std::move(meta), std::move(done)});
+  worker_.push(Install{std::move(replace), std::move(meta), std::move(done)});
 }
 
 void ApplyThread::run(std::vector<Task>* tasks) {
@@ -191,7 +196,10 @@ Status ApplyThread::apply_part(std::span<const kv::LogEntry> entries) {
     rest = rest.subspan(count);
     if (!found) continue;
     Result<std::unique_ptr<kv::View>> view = store_->open_view();
-    if (view) {
+    const auto part = std::get<kv::Checkpoint>(kv::decode_command(checkpoint->data)->command);
+    if (view && part.part_bytes != 0) {
+      callbacks_.verify(std::move(*view), part);
+    } else if (view) {
       queue_hash(std::move(*view));
     } else if (is_fatal_state_error(view.status().code())) {
       return view.status();
@@ -219,7 +227,7 @@ Status ApplyThread::run_install(Install* install) {
   const kv::AppliedMark mark{meta.last.term.value, meta.last.index.value,
                              meta.configuration.encode()};
   machine_->begin_replace();
-  if (Status s = install->restore->commit(mark); !s.ok()) return s;
+  if (Status s = install->replace(mark); !s.ok()) return s;
   if (Status s = machine_->reload(); !s.ok()) return s;
   install->done(report());
   callbacks_.advanced(machine_->revision());

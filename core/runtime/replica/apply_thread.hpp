@@ -5,6 +5,7 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <variant>
 #include <vector>
 
@@ -30,6 +31,8 @@ class ApplyThread : public StatePort {
     std::function<void(raft::LogId durable)> synced;
     // Reports the hash of the state immediately after a Checkpoint.
     std::function<void(const kv::StateHash&)> hashed;
+    // Takes the state immediately after the Checkpoint of a part.
+    std::function<void(std::shared_ptr<kv::View>, const kv::Checkpoint&)> verify;
     FatalFn fatal;
   };
 
@@ -53,17 +56,20 @@ class ApplyThread : public StatePort {
 
   void apply(ApplyBatch batch) override;
   void sync() override;
+  // Blocks until the state is durable.  [any-thread]
+  Result<kvs_log_id> sync_now();
   void read_lease_keys(uint64_t lease, const std::string& after, uint64_t limit,
                        std::function<void(Result<kv::LeaseKeys>)> done) override;
   void read_key_ttl(const std::string& key, std::function<void(Result<kv::KeyTtl>)> done) override;
   void read_namespaces(std::function<void(Result<std::vector<kv::Namespace>>)> done) override;
+  using Replace = std::function<Status(const kv::AppliedMark&)>;  // durable on return
   // Replaces the state. Ordered with apply(). On success, `done` runs on the apply thread.
-  void install(std::shared_ptr<plugin::Restore> restore, raft::SnapshotMeta meta,
+  void install(Replace replace, raft::SnapshotMeta meta,
                std::function<void(const AppliedReport&)> done);
 
  private:
   struct Install {
-    std::shared_ptr<plugin::Restore> restore;
+    Replace replace;
     raft::SnapshotMeta meta;
     std::function<void(const AppliedReport&)> done;
   };
@@ -85,6 +91,7 @@ class ApplyThread : public StatePort {
   kv::StateMachine* machine_;
   Callbacks callbacks_;
   Worker<Task> worker_;
+  std::mutex sync_mutex_;  // a plugin gets one sync at a time
   TaskQueue syncer_;
   TaskQueue hasher_;
   std::atomic<bool> cancels_hash_{false};

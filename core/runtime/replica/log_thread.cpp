@@ -11,7 +11,7 @@ LogThread::LogThread(plugin::LogStore* store, raft::NodeId replica, LogWriter* s
       own_writer_(shared == nullptr ? std::make_unique<LogWriter>(nullptr, callbacks_.fatal)
                                     : nullptr),
       writer_(shared != nullptr ? shared : own_writer_.get()),
-      log_{replica, StoredLog(store), callbacks_.persisted},
+      log_{replica, StoredLog(store, callbacks_.contain), callbacks_.persisted},
       reader_(pool) {}
 
 Status LogThread::start() {

@@ -18,6 +18,7 @@ class LogThread : public LogPort {
     std::function<void(uint64_t sequence)> persisted;
     std::function<void(raft::EntriesLoaded)> loaded;
     FatalFn fatal;
+    StoredLog::Contain contain = nullptr;
   };
 
   // The pointers must outlive it.  If `shared` is null, it has its own writer.

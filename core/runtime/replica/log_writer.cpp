@@ -36,7 +36,7 @@ void LogWriter::reset(Log* log, raft::LogId base, std::function<void()> done) {
   const auto run = [this, log, base, done = std::move(done)] {
     Status status = journal_ ? journal_->settle(log->replica) : Status();
     if (status.ok()) status = log->store.reset(base);
-    if (status.ok()) done();
+    if (status.ok() && !log->store.is_abandoned()) done();
     return status;
   };
   worker_.push({log, Step{run, nullptr}});
@@ -47,7 +47,7 @@ void LogWriter::drop_absent(std::function<bool(raft::NodeId)> is_deleted) {
     journal_->drop_absent(is_deleted);
     return Status();
   };
-  worker_.push({nullptr, Step{run, nullptr}});
+  post(run);
 }
 
 Status LogWriter::await(Log* log, std::function<Status()> run) {
@@ -112,7 +112,7 @@ Status LogWriter::write_groups() {
     return groups_[static_cast<size_t>(&one - writes_.data())].log;
   };
   const auto report = [&](const Journal::Write& one) {
-    log_of(one)->persisted(one.write.sequence);
+    if (!log_of(one)->store.is_abandoned()) log_of(one)->persisted(one.write.sequence);
   };
   if (journal_ != nullptr) return journal_->write(writes_, report);
   for (const Journal::Write& one : writes_) {

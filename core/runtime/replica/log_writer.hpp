@@ -38,6 +38,10 @@ class LogWriter {
   void reset(Log* log, raft::LogId base, std::function<void()> done);
   // See Journal::drop_absent().
   void drop_absent(std::function<bool(raft::NodeId)> is_deleted);
+  // Runs a function on the thread, between two rounds.
+  void post(std::function<Status()> step) {
+    worker_.push({nullptr, Step{std::move(step), nullptr}});
+  }
 
  private:
   struct Step {

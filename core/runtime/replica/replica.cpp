@@ -88,6 +88,7 @@ Status Replica::start_log(raft::NodeId self) {
     post([loaded = std::move(loaded)](Node& node) mutable { node.on_loaded(std::move(loaded)); });
   };
   callbacks.fatal = process_.fatal;
+  callbacks.contain = process_.contain;
   log_thread_ = std::make_unique<LogThread>(&log_store_, self, process_.log_writer, process_.pool,
                                             std::move(callbacks));
   return log_thread_->start();
@@ -137,6 +138,10 @@ void Replica::build_workers(raft::NodeId self, const Role& role) {
       options_);
   holdings_writer_.emplace(process_.pool);
   backup_search_.emplace(process_.pool);
+  const auto report = [this](const kv::StateHash& hash) {
+    post([hash](Node& node) { node.on_part_hash(hash); });
+  };
+  StoreVerifier* const verifier = &verifier_.emplace(&log_store_, process_.pool, report, fatal);
   apply_thread_ = std::make_unique<ApplyThread>(
       &state_store_, machine_.get(), process_.pool,
       ApplyThread::Callbacks{[this](const AppliedReport& r) {
@@ -151,7 +156,7 @@ void Replica::build_workers(raft::NodeId self, const Role& role) {
                              [this](const kv::StateHash& hash) {
                                post([hash](Node& node) { node.on_state_hash(hash); });
                              },
-                             fatal});
+                             std::bind_front(&StoreVerifier::verify, verifier), fatal});
   SnapshotStreams::Parts parts;
   parts.raft_thread = &raft_thread_;
   parts.transport = process_.transport;
@@ -292,6 +297,7 @@ void Replica::stop_threads() {
   if (apply_thread_) apply_thread_->stop();
   step = "the state hasher";
   if (apply_thread_) apply_thread_->stop_hashing();
+  verifier_.reset();
   step = "the search for backups";
   if (backup_search_) backup_search_->stop();
   step = "the writer of acknowledged.json";

@@ -21,6 +21,7 @@
 #include "runtime/replica/restore_file.hpp"
 #include "runtime/replica/snapshot_streams.hpp"
 #include "runtime/replica/store_opener.hpp"
+#include "runtime/replica/store_verifier.hpp"
 #include "runtime/thread_pool.hpp"
 
 namespace kvstore::node::runtime {
@@ -50,6 +51,7 @@ class Replica final : private ObserverPort {
     // Where one of these is null, the replica has its own thread.
     RaftLoop* loop = nullptr;
     LogWriter* log_writer = nullptr;
+    StoredLog::Contain contain = nullptr;
   };
 
   explicit Replica(Process process);
@@ -154,6 +156,7 @@ class Replica final : private ObserverPort {
   std::unique_ptr<Node> node_;
   Controller* controller_ = nullptr;  // owned by the Node; null except in `default`
   std::unique_ptr<NodeMetrics> metrics_;
+  std::optional<StoreVerifier> verifier_;
   std::optional<TaskQueue> holdings_writer_;
   std::optional<TaskQueue> backup_search_;
   uint64_t backup_search_interval_ = UINT64_MAX;  // in which the last search began

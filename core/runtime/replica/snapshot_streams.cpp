@@ -215,9 +215,18 @@ Result<std::unique_ptr<plugin::RxStream>> SnapshotStreams::accept(raft::NodeId f
 
 void SnapshotStreams::install(std::unique_ptr<StagedSnapshot> staged,
                               const raft::SnapshotMeta& meta) {
-  auto restore = std::move(static_cast<StagedRestore*>(staged.get())->restore);
+  ApplyThread::Replace replace;
+  if (const auto* own = dynamic_cast<const RenewedState*>(staged.get())) {
+    replace = [this, renewal = own->renewal](const kv::AppliedMark& mark) {
+      const Status written = kv::renew_state(parts_.state, renewal, mark);
+      return written.ok() ? parts_.apply->sync_now().status() : written;
+    };
+  } else {
+    replace = std::bind_front(&plugin::Restore::commit,
+                              std::move(static_cast<StagedRestore*>(staged.get())->restore));
+  }
   // Replace the state first, then the log. After a crash in between, recover() resets the log.
-  parts_.apply->install(std::move(restore), meta, [this, meta](const AppliedReport& report) {
+  parts_.apply->install(std::move(replace), meta, [this, meta](const AppliedReport& report) {
     parts_.log->reset(meta.last, [this, meta, report] {
       parts_.raft_thread->post(
           [node = node_, meta, report] { node->on_snapshot_installed(meta, report); });

@@ -15,6 +15,14 @@ kvs_log_id to_abi(raft::LogId id) {
 
 }  // namespace
 
+Status StoredLog::change(FunctionRef<Status()> run) {
+  if (is_abandoned_) return Status();
+  Status status = run();
+  if (status.ok() || !contain_ || !contain_(status)) return status;
+  is_abandoned_ = true;
+  return Status();
+}
+
 Status StoredLog::write(const raft::LogWrite& write, bool syncs) {
   uint32_t flags = 0;
   kvs_hard_state hard{};
@@ -30,15 +38,17 @@ Status StoredLog::write(const raft::LogWrite& write, bool syncs) {
     entries_.push_back(
         {to_abi(e.id), static_cast<uint32_t>(e.kind), e.crc, plugin::to_slice(e.data.view())});
   }
-  return store_->write(flags, hard, write.truncate_from.value_or(raft::Index{}).value, entries_);
+  return change([&] {
+    return store_->write(flags, hard, write.truncate_from.value_or(raft::Index{}).value, entries_);
+  });
 }
 
 Status StoredLog::compact(raft::LogId upto) {
-  return store_->compact(to_abi(upto));
+  return change([&] { return store_->compact(to_abi(upto)); });
 }
 
 Status StoredLog::reset(raft::LogId base) {
-  return store_->reset(to_abi(base));
+  return change([&] { return store_->reset(to_abi(base)); });
 }
 
 Result<WritableLog::Extent> StoredLog::extent() const {

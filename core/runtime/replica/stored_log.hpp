@@ -1,6 +1,8 @@
 // A plugin's log, in the types of Raft.
 #pragma once
 
+#include <functional>
+#include <utility>
 #include <vector>
 
 #include "controller/replicas/journal.hpp"
@@ -11,7 +13,14 @@ namespace kvstore::node::runtime {
 // For one writer at a time.  `store` must outlive it.
 class StoredLog final : public WritableLog {
  public:
-  explicit StoredLog(plugin::LogStore* store) : store_(store) {}
+  // Takes an error of a change.  Returns true if it has durably retired the replica.  The log is
+  // then abandoned: all changes seem to succeed, so that the logs that share its writer go on.
+  using Contain = std::function<bool(const Status&)>;
+
+  explicit StoredLog(plugin::LogStore* store, Contain contain = nullptr)
+      : store_(store), contain_(std::move(contain)) {}
+
+  bool is_abandoned() const { return is_abandoned_; }
 
   Status write(const raft::LogWrite& write, bool syncs) override;
   Status compact(raft::LogId upto) override;
@@ -19,7 +28,11 @@ class StoredLog final : public WritableLog {
   Result<Extent> extent() const override;
 
  private:
+  Status change(FunctionRef<Status()> run);
+
   plugin::LogStore* const store_;
+  const Contain contain_;
+  bool is_abandoned_ = false;
   std::vector<kvs_entry> entries_;  // scratch
 };
 

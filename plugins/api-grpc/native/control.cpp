@@ -36,6 +36,7 @@ constexpr VerbMethod kVerbMethods[] = {
     {"MoveReplica", "keyspace.move"},
     {"RecoverKeyspace", "keyspace.recover"},
     {"RebuildNode", "cluster.rebuild"},
+    {"RecoverCluster", "cluster.recover"},
     {"Rebalance", "keyspace.rebalance"},
     {"DrainNode", "cluster.drain"},
     {"ReplaceNode", "cluster.replace"},

@@ -265,6 +265,8 @@ const VerbRoute kVerbRoutes[] = {
      {.body = {"name", "from", "force", "dry_run"}}},
     {"POST", "/api/v1/cluster/rebuild", "cluster_replace", "cluster.rebuild",
      {.body = {"node_id", "force", "dry_run"}}},
+    {"POST", "/api/v1/cluster/recover", "cluster_replace", "cluster.recover",
+     {.body = {"lost", "force", "dry_run"}}},
     {"POST", "/api/v1/cluster/rebalance", "keyspace_rebalance", "keyspace.rebalance"},
 
     {"GET", "/api/v1/mirror", "mirror_status", "mirror.status"},

@@ -92,6 +92,7 @@ API = {
         MEMBERS, lambda s: {"body": {"name": s.keyspace(), "from": "node1"}}, "keyspace.move", 409),
     "POST /cluster/recover-keyspace": Row(ROOT, sends({"name": "none"}), "keyspace.recover", 404),
     "POST /cluster/rebuild": Row(MEMBERS, sends({"node_id": "node1"}), "cluster.rebuild"),
+    "POST /cluster/recover": Row(ROOT, sends({"dry_run": True}), "cluster.recover", 409),
     "POST /cluster/rebalance": Row(MEMBERS, verb="keyspace.rebalance"),
     "POST /cluster/drain": Row(MEMBERS, sends({"node_id": "node1", "undo": True}), "cluster.drain"),
     "POST /cluster/replace": Row(
@@ -268,6 +269,7 @@ GRPC = service(
                     result="FAILED_PRECONDITION"),
     RecoverKeyspace=Row(ROOT, fields(name="none"), result="NOT_FOUND"),
     RebuildNode=Row(MEMBERS, fields(node_id="node1")),
+    RecoverCluster=Row(ROOT, fields(dry_run=True), result="FAILED_PRECONDITION"),
     Rebalance=Row(MEMBERS),
     DrainNode=Row(MEMBERS, fields(node_id="node1", undo=True)),
     ReplaceNode=Row(MEMBERS, fields(old="node1", new="unknown"), result="NOT_FOUND"),

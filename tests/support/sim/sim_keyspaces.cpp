@@ -21,6 +21,34 @@ void SimNode::become_replica(SimNode* host, const node::Keyspace& keyspace, raft
   log_.persist();
 }
 
+void SimNode::copy_survivor(const SimNode& survivor, const raft::Configuration& founders) {
+  test::MemoryStore copy;
+  copy.replace(survivor.found_);
+  const auto machine = kv::StateMachine::open(&copy, kv::kFeatureLevelMax).value();
+  std::vector<kv::CommandResult> results;
+  for (const raft::Entry& e : survivor.log_.visible().entries) {
+    const kv::LogEntry entry{e.id.term.value, e.id.index.value,
+                             static_cast<kv::LogEntry::Kind>(e.kind), e.data.view()};
+    if (entry.index > machine->applied_index())
+      KVS_ASSERT(machine->apply({&entry, 1}, &results).ok());
+  }
+  durable_ = copy.data();
+  durable_.applied.meta = founders.encode();
+  found_ = durable_;
+  log_.reset({{found_.applied.term}, {found_.applied.index}});
+  raft::LogWrite term;
+  term.sequence = 2;
+  term.hard_state = raft::HardState{{found_.applied.term}, raft::kNoNode, {found_.applied.index}};
+  log_.write(std::move(term));
+  log_.persist();
+}
+
+void SimNode::set_stray_pair(const std::string& value) {
+  const auto kind = value.empty() ? kv::WriteOp::Kind::kDelete : kv::WriteOp::Kind::kPut;
+  for (test::MemoryData* state : {&durable_, &found_})
+    state->write({kind, kv::kTableSystem, "stray", value});
+}
+
 void SimNode::follow(const node::TopologyPtr& topology) {
   enter_later(0, [this, topology](node::Node&) { link_->on_topology(topology); });
 }
@@ -56,6 +84,11 @@ void SimHost::wipe() {
   node_->wipe();
   record_ = {};
   disks_.clear();
+}
+
+void SimHost::on_damage(raft::NodeId replica) {
+  damaged_.insert(replica);
+  on_topology(topology_);
 }
 
 void SimHost::each_running(const std::function<void(SimNode&)>& visit) {
@@ -119,6 +152,9 @@ Status SimHost::create(const node::Keyspace& keyspace, raft::NodeId replica) {
     if (disks_.contains(replica) && disks_[replica]->life() == 0) return;
     SimNode& created = keyspaces_->group(keyspace.group).add_node(node_->config);
     created.become_replica(node_, keyspace, replica);
+    const node::Keyspace* old = record_.catalog->predecessor(keyspace.name);
+    if (old != nullptr && keyspace.founders.find(replica) != nullptr)
+      created.copy_survivor(*disks_.at(old->staying_on(node_->name())->id), keyspace.founders);
     disks_[replica] = &created;
     keyspaces_->on_created(keyspace, created);
   });
@@ -152,7 +188,9 @@ Status SimHost::destroy(raft::NodeId replica) {
 
 void SimHost::on_lost(const node::Keyspace&, raft::NodeId replica) {
   node_->enter_later(0, [this, replica](node::Node&) {
-    node_->controller().local_replicas().on_lost(replica, "its files are missing");
+    node_->controller().local_replicas().on_lost(
+        replica, "its files are missing",
+        is_damaged(replica) ? node::Loss::kRepairable : node::Loss::kMissing);
   });
 }
 

@@ -36,6 +36,8 @@ class SimHost final : public Guests, private node::HostingPort, private node::Tr
   // These two need a stopped node.  The second also gives it a new id.
   void lose(raft::NodeId replica);
   void wipe();
+  // The replica has found damage in its files.
+  void on_damage(raft::NodeId replica);
 
  private:
   // ---- Guests
@@ -53,6 +55,8 @@ class SimHost final : public Guests, private node::HostingPort, private node::Tr
   void stop(raft::NodeId replica) override;
   Status destroy(raft::NodeId replica) override;
   void on_lost(const node::Keyspace& keyspace, raft::NodeId replica) override;
+  bool is_damaged(raft::NodeId replica) const override { return damaged_.contains(replica); }
+  bool awaits_successor(raft::NodeId) override { return false; }
 
   // ---- TransportPort, between processes
   Status send(raft::NodeId to, node::Lane lane,
@@ -70,6 +74,7 @@ class SimHost final : public Guests, private node::HostingPort, private node::Tr
 
   node::HostingRecord record_;              // durable
   std::map<raft::NodeId, SimNode*> disks_;  // durable
+  std::set<raft::NodeId> damaged_;          // durable
 
   std::optional<node::Hosting> hosting_;
   node::TopologyPtr topology_;

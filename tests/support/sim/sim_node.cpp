@@ -300,6 +300,8 @@ void SimNode::schedule_tick() {
       n.on_disk_space(free_bytes);
       n.tick();
     });
+    if (host_ != this)
+      host_->controller().local_replicas().on_progress(id_, {.last = raft().log().last()});
     schedule_tick();
   });
 }
@@ -461,18 +463,20 @@ std::vector<kv::CommandResult> SimNode::apply_entries(std::span<const kv::LogEnt
     KVS_ASSERT(applied.ok());
     std::move(some.begin(), some.end(), std::back_inserter(results));
     entries = entries.subspan(count);
-    if (found) hash_state();
+    if (found) hash_state(std::get<kv::Checkpoint>(kv::decode_command(checkpoint->data)->command));
   }
   return results;
 }
 
-void SimNode::hash_state() {
+void SimNode::hash_state(const kv::Checkpoint& part) {
   Result<std::unique_ptr<kv::View>> view = store_->open_view();
   KVS_ASSERT(view.ok());
-  Result<kv::StateHash> hash = kv::hash_state(**view, [] { return false; });
+  Result<kv::StateHash> hash = kv::hash_state(
+      **view, [] { return false; }, part);
   KVS_ASSERT(hash.ok());
-  enter_later(world_->below(disk_faults.sync_max_us + 1),
-              [h = *hash](node::Node& n) { n.on_state_hash(h); });
+  enter_later(world_->below(disk_faults.sync_max_us + 1), [h = *hash, part](node::Node& n) {
+    part.part_bytes != 0 ? n.on_part_hash(h) : n.on_state_hash(h);
+  });
 }
 
 // The state is replaced durably; the log follows later, and a crash may come in between.
@@ -538,6 +542,12 @@ void SimNode::read_namespaces(std::function<void(Result<std::vector<kv::Namespac
 
 void SimNode::install(std::unique_ptr<node::StagedSnapshot> staged,
                       const raft::SnapshotMeta& meta) {
+  if (const auto* own = dynamic_cast<const node::RenewedState*>(staged.get())) {
+    test::MemoryStore copy;
+    copy.replace(store_->data());
+    KVS_ASSERT(kv::renew_state(&copy, own->renewal, copy.data().applied).ok());
+    staged = std::make_unique<Staged>(copy.data());
+  }
   apply_queue_.push_back(Install{std::move(static_cast<Staged*>(staged.get())->data), meta});
   schedule_apply();
 }
@@ -546,10 +556,13 @@ void SimNode::install(std::unique_ptr<node::StagedSnapshot> staged,
 
 void SimNode::on_view(const node::NodeView& view) {
   view_ = view;
-  if (host_ != this)
-    host_->enter_later(0, [host = host_, view](node::Node&) {
-      host->controller().local_replicas().on_view(view);
-    });
+  if (host_ == this) return;
+  host_->enter_later(0, [this, view](node::Node&) {
+    // As in the runtime, the end of the log comes first: a recovery would take the log for empty.
+    node::LocalReplicas& local = host_->controller().local_replicas();
+    if (running()) local.on_progress(id_, {.last = raft().log().last()});
+    local.on_view(view);
+  });
 }
 
 Status SimNode::save_identity(const node::Identity& identity) {

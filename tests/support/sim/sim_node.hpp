@@ -131,6 +131,10 @@ class SimNode final : public Endpoint,
 
   // Makes this a replica of another keyspace, in the process of `host`.
   void become_replica(SimNode* host, const node::Keyspace& keyspace, raft::NodeId id);
+  // Gives such a replica all that the stopped `survivor` has in its state and its log.
+  void copy_survivor(const SimNode& survivor, const raft::Configuration& founders);
+  // Makes the state of a stopped node differ from that of the others.  "" undoes it.
+  void set_stray_pair(const std::string& value);
   // Passes the topology of its host to such a replica.
   void follow(const node::TopologyPtr& topology);
 
@@ -286,7 +290,7 @@ class SimNode final : public Endpoint,
   void run_apply();
   void run_batch(node::ApplyBatch* batch);
   std::vector<kv::CommandResult> apply_entries(std::span<const kv::LogEntry> entries);
-  void hash_state();
+  void hash_state(const kv::Checkpoint& part);
   void run_install(Install* install);
   void end_life();
 

@@ -46,6 +46,8 @@ Status SimNode::meet(const wire::Handshake& remote, raft::NodeId dialed) {
   if (node::claims_us(view_.identity, remote)) {
     enter_later(0, [this, remote](node::Node&) { controller_->on_foreign_handshake(remote); });
   }
+  if (remote.former_node != 0 && remote.empty)
+    enter_later(0, [this, remote](node::Node&) { controller_->on_empty_node(remote); });
   if (validation.ok())
     enter_later(0, [remote, dialed](node::Node& n) { n.on_handshake(remote, dialed); });
   return validation;

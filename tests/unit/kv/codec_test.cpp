@@ -65,11 +65,11 @@ std::vector<std::string> sample_commands() {
   for (const Command& command :
        {Command(sample_txn()), Command(Txn()), Command(upload_part(7, 3, 40)),
         Command(UploadAbort{9}), Command(SweepUploads{12345}), Command(Checkpoint{}),
-        Command(Compact{123456, 1000}), Command(Compact{7, 1, true}),
-        Command(LeaseGrant{300, 5000}), Command(LeaseEnd{{{300, 7}, {private_lease_id(9, 1), 0}}}),
-        Command(LeaseEnd{}), Command(RaiseLevel{3}), Command(BumpRevision{1'000'000}),
-        Command(identified_txn()), Command(revision_txn()),
-        Command(MirrorCommand{"step", "secret"})})
+        Command(Checkpoint{1 << 20, 2, "key"}), Command(Compact{123456, 1000}),
+        Command(Compact{7, 1, true}), Command(LeaseGrant{300, 5000}),
+        Command(LeaseEnd{{{300, 7}, {private_lease_id(9, 1), 0}}}), Command(LeaseEnd{}),
+        Command(RaiseLevel{3}), Command(BumpRevision{1'000'000}), Command(identified_txn()),
+        Command(revision_txn()), Command(MirrorCommand{"step", "secret"})})
     out.push_back(encode_command(command));
   out.push_back(encode_command(auth::Change{3, {{"k", "v"}}, {"d"}}, {1, 2, 3, 4}));
   stamp_unix_time(&out.emplace_back(encode_command(sample_txn())), 1'800'000'000'000);
@@ -107,10 +107,11 @@ TEST_CASE("commands survive their encoding") {
   for (const Command& command :
        {Command(sample_txn()), Command(Txn()), Command(upload_part(7, 3, 40)),
         Command(UploadAbort{9}), Command(SweepUploads{12345}), Command(Checkpoint{}),
-        Command(Compact{123456, 1000}), Command(Compact{7, 1, true}),
-        Command(LeaseGrant{300, 5000}), Command(LeaseEnd{{{300, 7}, {private_lease_id(9, 1), 0}}}),
-        Command(LeaseEnd{}), Command(RaiseLevel{3}), Command(BumpRevision{1'000'000}),
-        Command(identified_txn()), Command(revision_txn())}) {
+        Command(Checkpoint{1 << 20, 2, "key"}), Command(Compact{123456, 1000}),
+        Command(Compact{7, 1, true}), Command(LeaseGrant{300, 5000}),
+        Command(LeaseEnd{{{300, 7}, {private_lease_id(9, 1), 0}}}), Command(LeaseEnd{}),
+        Command(RaiseLevel{3}), Command(BumpRevision{1'000'000}), Command(identified_txn()),
+        Command(revision_txn())}) {
     auto decoded = decode_command(encode_command(command));
     REQUIRE_MESSAGE(decoded.ok(), decoded.status().to_string());
     CHECK(decoded->leader_time_ms == 0);

@@ -222,6 +222,9 @@ class Client {
   // Replaces a member with the empty node that runs under its name.  Once that has joined,
   // move_replica() builds its replicas of other keyspaces than "default" again.
   Result<Rebuild> rebuild_member(const std::string& name, const RebuildOptions& options = {});
+  // Starts to recover a cluster whose keyspace "default" has lost its quorum for good.  It gets a
+  // new id, so only a new Client can reach it afterwards.
+  Result<ClusterRecovery> recover_cluster(const ClusterRecoveryOptions& options);
   // Evens out the replicas and the leaders of the nodes.
   Result<Moves> rebalance();
   // Moves all replicas off a node, which then gets no new ones.  `undo` only ends the latter.

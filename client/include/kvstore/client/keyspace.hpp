@@ -87,6 +87,20 @@ struct Recovery {
   std::string json;
 };
 
+struct ClusterRecoveryOptions {
+  std::vector<std::string> lost;  // the members that will never come back
+  bool force = false;             // accept a standby, damaged nodes, or absent non-voters
+  bool dry_run = false;           // only return the plan
+};
+
+struct ClusterRecovery {
+  std::string from;  // the survivor whose data is kept
+  std::vector<Recovery::Survivor> survivors;
+  std::vector<std::string> without_quorum;  // the keyspaces that need a recovery of their own
+  std::string old_cluster_id;               // the recovery has ended when the cluster has another
+  std::string json;
+};
+
 struct RebuildOptions {
   bool force = false;    // needed if a keyspace has no quorum without the old member
   bool dry_run = false;  // only return the plan

@@ -1,0 +1,48 @@
+#include "kv/apply/renewal.hpp"
+
+#include <utility>
+#include <vector>
+
+#include "kv/auth/records.hpp"
+#include "kv/mirror/event_log.hpp"
+#include "kv/mirror/state.hpp"
+#include "kv/range.hpp"
+#include "kv/records/system_records.hpp"
+
+namespace kvstore::kv {
+
+Status renew_state(Store* store, const Renewal& renewal, const AppliedMark& mark) {
+  const Result<std::unique_ptr<View>> view = store->open_view();
+  if (!view) return view.status();
+  Result<MachineRecord> machine = read_system(**view, kMachineKey, decode_machine);
+  if (!machine) return machine.status();
+  Result<auth::Settings> rules = read_system(**view, auth::kSettingsKey, auth::decode_settings);
+  if (!rules) return rules.status();
+  const Result<MirrorState> mirror = read_mirror_state(**view);
+  if (!mirror) return mirror.status();
+
+  std::vector<WriteOp> ops;
+  const auto add = [&ops](WriteOp::Kind kind, Bytes key, std::string value = {}) {
+    ops.push_back({kind, kTableSystem, std::string(key), std::move(value)});
+  };
+  using enum WriteOp::Kind;
+  const uint64_t last_revision = machine->revision;
+  machine->revision += kRevisionGap;
+  machine->compact(machine->revision, /*watchable=*/false);
+  add(kPut, kMachineKey, encode_machine(*machine));
+  add(kPut, kCatalogKey, encode_catalog_record(renewal.catalog));
+  add(kPut, kLineageKey,
+      encode_lineages(restored_mirror_state(*mirror, renewal.old_cluster_id, last_revision,
+                                            machine->revision)));
+  add(kDelete, kMirrorKey);
+  add(kDelete, kEventBoundsKey);
+  add(kDeleteRange, kEventPrefix, sdk::end_of_prefix(kEventPrefix));
+  // A host-only node may have later rules of the old cluster, and would keep them.
+  if (rules->revision != 0) {
+    rules->revision += kRevisionGap;
+    add(kPut, auth::kSettingsKey, auth::encode(*rules).second);
+  }
+  return store->write(ops, mark);
+}
+
+}  // namespace kvstore::kv

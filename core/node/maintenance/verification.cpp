@@ -1,0 +1,209 @@
+#include "node/maintenance/verification.hpp"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "base/log.hpp"
+#include "node/json_bytes.hpp"
+#include "node/json_fields.hpp"
+
+namespace kvstore::node {
+namespace {
+
+constexpr uint64_t kVerifiedPartBytes = 1 << 20;
+constexpr uint64_t kPartPauseMs = 250;
+// A member also reads its log before it responds for the last part.
+constexpr uint64_t kPartTimeoutMs = 60'000;
+// Limit on the delay after a start, and after a pass that has left a dispute.
+constexpr uint64_t kPassDelayMsMax = 3'600'000;
+
+}  // namespace
+
+Verification::Verification(Context& ctx, Proposer& proposer, Forwarder& forwarder,
+                           std::function<void(const Status&)> stop)
+    : ctx_(ctx), proposer_(proposer), forwarder_(forwarder), stop_(std::move(stop)) {
+  // The keyspaces of a node begin at different times.
+  const uint64_t delay_ms = std::min(ctx.options().verify_interval_ms, kPassDelayMsMax);
+  next_pass_ms_ = ctx.now_ms() + delay_ms - delay_ms * ctx.identity().cluster[0] / 300;
+}
+
+// ---- Every member
+
+void Verification::on_part_hash(const kv::StateHash& hash) {
+  if (hash.index > newest_.index) newest_ = hash;
+  hashes_.add(hash);
+}
+
+void Verification::part_hash(ControlPtr control) {
+  const uint64_t index = JsonFields(control->json).number("index", 0);
+  hashes_.wait(index, std::move(control), /*may_be_copy=*/copied_at_.value != 0);
+}
+
+void Verification::take_result(ControlPtr control) {
+  JsonFields result(control->json);
+  const std::string problem = result.string("problem", "");
+  const bool is_outvoted = result.boolean("is_outvoted", false);
+  if (result.number("unanimous_from", 0) > copied_at_.value) copied_at_ = {};
+  control->finish(Code::kOk, {}, "{}");
+  const uint64_t interval_ms = ctx_.options().verify_interval_ms;
+  next_pass_ms_ =
+      ctx_.now_ms() + (problem.empty() ? interval_ms : std::min(interval_ms, kPassDelayMsMax));
+  Integrity& integrity = ctx_.integrity();
+  if (problem.empty()) integrity.verified_time_ms = ctx_.ports().clock->wall_ms();
+  integrity.problem = problem;
+  if (is_outvoted && interval_ms != 0) return stop_(corrupt(problem));
+  if (!problem.empty()) KVS_LOG(kError, "node", "{}", problem);
+}
+
+void Verification::cancel(const std::string& message) {
+  pass_.reset();
+  hashes_.fail_all(Code::kCancelled, message);
+  const auto is_own = [](raft::NodeId, const Control& ask) {
+    return ask.verb == kPartHashVerb || ask.verb == kPassResultVerb;
+  };
+  for (ControlPtr& ask : forwarder_.take_settled(is_own)) ask->finish(Code::kCancelled, message);
+}
+
+// ---- The leader
+
+void Verification::tick(uint64_t now_ms) {
+  hashes_.expire(now_ms);
+  if (pass_ && pass_->term != ctx_.raft().term()) pass_.reset();
+  if (ctx_.options().verify_interval_ms == 0 || now_ms < (pass_ ? next_part_ms_ : next_pass_ms_))
+    return;
+  next_part_ms_ = now_ms + kPartPauseMs;
+  if (pass_ && pass_->outstanding != 0) {
+    // A replica that stops shares its connection with others, so its request would only time out.
+    const auto is_in_vain = [this](raft::NodeId member, const Control& ask) {
+      return ask.verb == kPartHashVerb && !responds(member);
+    };
+    for (ControlPtr& ask : forwarder_.take_settled(is_in_vain)) ask->finish(Code::kUnreachable, "");
+    return;
+  }
+  if (!ctx_.raft().leader_ready() || ctx_.draining() ||
+      ctx_.applied().feature_level < kv::kRepairLevel || would_risk_quorum())
+    return;
+  if (!pass_) begin_pass();
+  if (!pass_->part) return end_pass();
+  pass_->outstanding = 1;
+  proposer_.propose(*pass_->part, now_ms + kPartTimeoutMs,
+                    std::bind_front(&Verification::ask_members, this, pass_));
+}
+
+// A new leader takes all members for active, but knows no match yet.
+bool Verification::responds(raft::NodeId member) const {
+  return member == ctx_.identity().id ||
+         std::ranges::any_of(ctx_.raft().peers(), [member](const raft::PeerStatus& peer) {
+           return peer.id == member && peer.recently_active && !peer.reverted &&
+                  peer.match.value != 0;
+         });
+}
+
+// A member stops if it finds damage.  That can wait until an absent or joining voter is there.
+bool Verification::would_risk_quorum() const {
+  const raft::Configuration& configuration = ctx_.raft().configuration();
+  size_t working = 0, expected = ctx_.supervisor().awaits_voter() ? 1 : 0;
+  for (const raft::Member& member : configuration.members) {
+    if (member.voter || member.auto_promote) ++expected;
+    if (member.voter && responds(member.id)) ++working;
+  }
+  return working < expected && working <= configuration.quorum();
+}
+
+void Verification::begin_pass() {
+  pass_ = std::make_shared<Pass>(Pass{ctx_.raft().term(), kv::Checkpoint{kVerifiedPartBytes}});
+  for (const raft::Member& member : ctx_.raft().configuration().members) {
+    pass_->members.emplace(member.id, Member());
+  }
+}
+
+void Verification::ask(raft::NodeId member, const char* verb, std::string arguments,
+                       Completion<ControlOutcome>::Fn done) {
+  ControlPtr request = own_request(Addressee::kMember, verb, std::move(arguments),
+                                   ctx_.now_ms() + kPartTimeoutMs, std::move(done));
+  if (member != ctx_.identity().id) return forwarder_.ask_member(member, std::move(request));
+  if (request->verb == kPartHashVerb) return part_hash(std::move(request));
+  take_result(std::move(request));
+}
+
+void Verification::ask_members(const PassPtr& pass, const ProposalOutcome& checkpoint) {
+  if (pass != pass_) return;
+  if (checkpoint.code != Code::kOk) {
+    pass->outstanding = 0;
+    return;
+  }
+  const uint64_t index = checkpoint.at.index.value;
+  if (pass->first_index == 0) pass->first_index = index;
+  pass->outstanding = pass->members.size();
+  for (const auto& member : std::map(pass->members)) {
+    ask(member.first, kPartHashVerb, text_of(nlohmann::json{{"index", index}}),
+        [this, pass, index, id = member.first](ControlOutcome&& outcome) {
+          JsonFields response(outcome.json);
+          pass->members.at(id).hash = response.string("hash", "");
+          pass->members.at(id).may_be_copy |= response.boolean("may_be_copy", false);
+          if (--pass->outstanding == 0 && pass == pass_) end_part(index);
+        });
+  }
+}
+
+void Verification::end_part(uint64_t index) {
+  next_part_ms_ = ctx_.now_ms() + kPartPauseMs;
+  std::erase_if(pass_->members, [](const auto& member) { return member.second.hash.empty(); });
+  if (newest_.index != index || !pass_->members.contains(ctx_.identity().id)) return pass_.reset();
+  pass_->part = newest_.next_part;
+  const raft::Configuration& configuration = ctx_.raft().configuration();
+  std::map<std::string, size_t> voters;  // by hash
+  for (const auto& [id, member] : pass_->members)
+    voters[member.hash] += configuration.is_voter(id) ? 1U : 0U;
+  if (voters.size() == 1) return;
+  for (auto& [id, member] : pass_->members) {
+    if (voters[member.hash] < configuration.quorum()) member.differs_at = index;
+  }
+}
+
+// A member is outvoted only by a majority that has agreed on every part.  Otherwise its repair
+// could copy the fault of another one.
+void Verification::end_pass() {
+  const PassPtr pass = std::exchange(pass_, nullptr);
+  const raft::Configuration& configuration = ctx_.raft().configuration();
+  size_t agreeing = 0, intact = 0;
+  std::vector<raft::NodeId> order;
+  std::vector<std::string> disputed;
+  for (const auto& [id, member] : pass->members) {
+    const MemberInfo* info = ctx_.membership().find(id);
+    if (info == nullptr) continue;
+    if (member.differs_at != 0) disputed.push_back(info->name);
+    if (member.differs_at == 0 && configuration.is_voter(id) && responds(id)) {
+      ++agreeing;
+      if (!member.may_be_copy) ++intact;
+    }
+    order.insert(id == ctx_.identity().id ? order.end() : order.begin(), id);  // it may stop
+  }
+  if (!disputed.empty()) ++ctx_.counters().state_divergences;
+  const auto voters = std::ranges::count(configuration.members, true, &raft::Member::voter);
+  for (const raft::NodeId id : order) {
+    nlohmann::json result = nlohmann::json::object();
+    const uint64_t index = pass->members.at(id).differs_at;
+    if (std::cmp_equal(agreeing, voters) && disputed.empty()) {
+      result["unanimous_from"] = pass->first_index;
+    } else if (index != 0 && intact >= configuration.quorum()) {
+      result["is_outvoted"] = true;
+      result["problem"] =
+          fmt::format("its data differs from that of the majority at index {}", index);
+    } else if (index != 0) {
+      result["problem"] = fmt::format(
+          "the data of {} differs, and {}, so nothing is repaired: compare their "
+          "keys, and rebuild the wrong replicas",
+          fmt::join(disputed, ", "),
+          agreeing < configuration.quorum() ? "no majority agrees"
+                                            : "the others may be copies of one replica");
+    }
+    ask(id, kPassResultVerb, text_of(result), [](ControlOutcome&&) {});
+  }
+}
+
+}  // namespace kvstore::node
