@@ -22,7 +22,7 @@ kvs_library(kvstore_runtime
           repair/node_repair.cpp
           replica/apply_thread.cpp replica/etcd_metrics.cpp replica/log_thread.cpp
           replica/log_writer.cpp replica/node_metrics.cpp replica/recovery.cpp replica/replica.cpp
-          replica/restore_file.cpp replica/restore_pairs.cpp replica/snapshot_streams.cpp
+          replica/restore_catalog.cpp replica/restore_file.cpp replica/restore_pairs.cpp replica/snapshot_streams.cpp
           replica/state_migration.cpp replica/storage_limits.cpp replica/store_opener.cpp replica/store_verifier.cpp
           replica/stored_log.cpp
   LINK kvstore_credentials kvstore_controller kvstore_plugin kvstore_abi)

@@ -214,7 +214,7 @@ def test_a_newer_restore_plan_is_refused():
     with unpacked("13035e6c/snapshot") as expected:
         node = prepared_node(expected)
         Path("data/LOCK").touch()
-        refuses_with(node, "has format 3", "data/restore.json", '"format":1', '"format":3')
+        refuses_with(node, "has format 4", "data/restore.json", '"format":1', '"format":4')
 
 
 def test_a_directory_that_13035e6c_refused_opens():

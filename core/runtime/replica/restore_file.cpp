@@ -23,9 +23,11 @@
 #include "migration/format1.hpp"
 #include "runtime/auth/tokens.hpp"
 #include "runtime/data_dir/durable_file.hpp"
+#include "runtime/replica/restore_catalog.hpp"
 #include "runtime/replica/restore_pairs.hpp"
 #include "runtime/replica/state_migration.hpp"
 #include "seal/sealed_file.hpp"
+#include "wire/cluster_restore.hpp"
 #include "wire/replay_file.hpp"
 
 namespace kvstore::node::runtime {
@@ -129,8 +131,8 @@ Status read_plan(const std::string& data_dir, RestoreFile* file) {
   std::ifstream in(path);
   const nlohmann::json plan = nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
   if (plan.contains("format") && plan["format"].is_number_unsigned() &&
-      plan["format"] > wire::kRestorePlanEventsFormat)
-    return newer_format(path, plan["format"].get<uint64_t>(), wire::kRestorePlanEventsFormat);
+      plan["format"] > wire::kRestorePlanKeyspacesFormat)
+    return newer_format(path, plan["format"].get<uint64_t>(), wire::kRestorePlanKeyspacesFormat);
   bool valid = plan.is_object() && plan.contains("changes") == has_changes;
   const auto number = [&](const char* name) -> uint64_t {
     const nlohmann::json::json_pointer pointer(name);
@@ -140,6 +142,9 @@ Status read_plan(const std::string& data_dir, RestoreFile* file) {
   const uint64_t fingerprint = number("/file");
   file->revision = number("/revision");
   file->drops_users = valid && plan.contains("drop_users");
+  if (plan.contains("keyspaces")) {
+    for (const nlohmann::json& one : plan["keyspaces"]) file->keyspaces.push_back(one.dump());
+  }
   if (has_changes) {
     file->changes = {data_dir + "/" + wire::kRestoreChangesName,
                      static_cast<uint32_t>(number("/changes/checksum")), number("/changes/last")};
@@ -430,7 +435,7 @@ Status check_restorable(const RestoreFile& file, const plugin::LogStore& log,
 }
 
 Status restore_state(const RestoreFile& file, plugin::StateStore* state,
-                     const raft::Configuration& configuration) {
+                     const raft::Configuration& configuration, Bytes catalog) {
   Result<plugin::Restore> restore = state->restore();
   if (!restore) return restore.status();
   SavedRecords saved;
@@ -443,6 +448,10 @@ Status restore_state(const RestoreFile& file, plugin::StateStore* state,
     return {Code::kInvalid, file.path + " was replaced while it was being read: restart the node"};
   }
   if (Status s = put_lineage(&*restore, file, saved); !s.ok()) return s;
+  if (!catalog.empty()) {
+    const wire::SnapshotPair pair{kv::kTableSystem, kv::kCatalogKey, catalog};
+    if (Status s = put_pairs(&*restore, {&pair, 1}); !s.ok()) return s;
+  }
   if (saved.machine.empty() && file.header.revision == 0) {  // a store that was never written
     const std::string machine = kv::encode_machine({});
     const wire::SnapshotPair pair{kv::kTableSystem, kv::kMachineKey, machine};
@@ -473,9 +482,13 @@ Status restore_cluster(const std::string& data_dir, const RestoreFile& file, con
                        IdentityFile* identity, plugin::LogStore* log, plugin::StateStore* state) {
   if (Status s = check_restorable(file, *log, state); !s.ok()) return s;
   const raft::Configuration voters = file.voters.value_or(Membership::bootstrap(self));
-  if (Status s = restore_state(file, state, voters); !s.ok()) return s;
+  const wire::ClusterId cluster = make_cluster_id();
+  const Result<std::string> catalog =
+      restored_catalog(file.keyspaces, data_dir, cluster, voters, self.name);
+  if (!catalog) return with_path(file, catalog.status());
+  if (Status s = restore_state(file, state, voters, *catalog); !s.ok()) return s;
   if (Status s = restore_log(state, log); !s.ok()) return s;
-  identity->cluster = make_cluster_id();
+  identity->cluster = cluster;
   identity->restored_file = file.fingerprint;
   if (Status s = write_identity(data_dir, *identity); !s.ok()) return s;
   KVS_LOG(kInfo, "server", "new cluster={} from a snapshot of cluster={}: revision={} raised to {}",
@@ -495,6 +508,10 @@ Status remove_restore_file(const std::string& data_dir) {
 }
 
 void discard_restore_file(const std::string& data_dir) {
+  std::ifstream plan(data_dir + "/" + wire::kRestorePlanName);
+  std::error_code ignored;  // what remains is never used without --restore-on
+  if (nlohmann::json::parse(plan, nullptr, /*allow_exceptions=*/false).contains("keyspaces"))
+    std::filesystem::remove_all(data_dir + "/" + wire::kKeyspaceRestoresName, ignored);
   const Status removed = remove_restore_file(data_dir);
   KVS_LOG(kWarn, "restore", "the backup in {} is not used, because this node joined a cluster: {}",
           data_dir, removed.ok() ? "removed it" : removed.message());

@@ -17,6 +17,9 @@
 // the earlier attempt survives: step 2 replaces the whole state, step 3 the log and step 4 the
 // vote.
 //
+// If the plan lists other keyspaces, step 2 also writes a catalog with them. The cluster therefore
+// reports each as unavailable until this node has restored it, as after `--restore-on`.
+//
 // With initial_members, a node first runs as an empty one. If it may create the cluster (see
 // Bootstrap), it writes restore.voters and starts again at step 2. If it joins a cluster instead,
 // it continues with step 6. check_may_join() limits this.
@@ -25,6 +28,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/status.hpp"
 #include "node/membership.hpp"
@@ -68,7 +72,8 @@ struct RestoreFile {
   bool drops_users = false;  // omit the access rules; for `backup verify --restore`
   std::optional<raft::Configuration> voters;  // from save_restore_voters()
   RestoreCheck may_continue = always_continue;
-  SnapshotSource source;  // if set, `path` is only a name
+  SnapshotSource source;               // if set, `path` is only a name
+  std::vector<std::string> keyspaces;  // see restored_catalog()
 };
 
 // Returns true if there is a file to restore, and save_restore_voters() has not been called.
@@ -104,9 +109,9 @@ Result<RestoreFile> open_restore_source(std::string name, SnapshotSource source,
 Status check_restorable(const RestoreFile& file, const plugin::LogStore& log,
                         plugin::StateStore* state);
 
-// Step 2. Requires that the state has no readers yet.
+// Step 2. Requires that the state has no readers yet. `catalog` is from restored_catalog().
 Status restore_state(const RestoreFile& file, plugin::StateStore* state,
-                     const raft::Configuration& configuration);
+                     const raft::Configuration& configuration, Bytes catalog = {});
 // Steps 3 and 4.
 Status restore_log(plugin::StateStore* state, plugin::LogStore* log);
 

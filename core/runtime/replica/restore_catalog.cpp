@@ -1,0 +1,52 @@
+#include "runtime/replica/restore_catalog.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include "base/log.hpp"
+#include "controller/keyspaces/keyspace_settings.hpp"
+#include "controller/keyspaces/placement.hpp"
+#include "wire/cluster_restore.hpp"
+#include "wire/snapshot_file.hpp"
+
+namespace kvstore::node::runtime {
+
+static_assert(wire::kRestoredKeyspacesMax == Catalog::kNodeReplicasMax);
+
+Result<std::string> restored_catalog(const std::vector<std::string>& keyspaces,
+                                     const std::string& data_dir, const wire::ClusterId& cluster,
+                                     const raft::Configuration& voters, const std::string& self) {
+  if (keyspaces.empty()) return std::string();
+  const Result<Membership> membership = Membership::decode(voters);
+  if (!membership) return membership.status();
+  std::vector<Host> hosts;
+  for (const MemberInfo& member : membership->members()) hosts.push_back({member.id, member.name});
+  Catalog catalog;
+  Placement placement(&catalog, hosts);
+  for (const std::string& json : keyspaces) {
+    auth::Arguments arguments(json);
+    // It inherits no access rules: root of `default` must not gain a keyspace through a restore.
+    Keyspace keyspace;
+    keyspace.name = arguments.text("name").value_or("");
+    const uint64_t wanted = arguments.number("replicas").value_or(0);
+    const uint64_t replicas = std::min<uint64_t>(wanted, hosts.size());
+    Status status = KeyspaceSettings(&arguments).apply(&keyspace);
+    if (status.ok()) status = arguments.finish();
+    if (status.ok()) status = placement.create(keyspace, cluster, replicas, {}, self);
+    if (!status.ok()) return corrupt("its plan has an invalid keyspace: " + status.message());
+    const std::string file = fmt::format("{}/{}/{}/{}", data_dir, wire::kKeyspaceRestoresName,
+                                         keyspace.name, wire::kRestoreFileName);
+    if (::access(file.c_str(), R_OK) != 0) return corrupt(file + " is missing or unreadable");
+    if (replicas == wanted) continue;
+    KVS_LOG(kWarn, "restore",
+            "keyspace={0} gets only {1} of its {2} replicas: add nodes, and run 'kvstore-client "
+            "keyspace update {0} --replicas {2}'",
+            keyspace.name, replicas, wanted);
+  }
+  placement.rebalance();  // otherwise this node would host and lead them all
+  return kv::encode_catalog_record({.version = 1, .content = catalog.encode()});
+}
+
+}  // namespace kvstore::node::runtime
