@@ -64,12 +64,15 @@ bool add_file(Bytes name, uint64_t bytes, Catalog* catalog) {
   }
   const auto [first, second, time_ms] = fields;
   return add(BaseFile{first, time_ms, bytes}, &catalog->bases) ||
+         add(ManifestFile{first, time_ms}, &catalog->manifests) ||
          add(ChangeFile{first + 1, first, time_ms, bytes}, &catalog->changes) ||
          (first <= second && (add(ChangeFile{first, second, time_ms, bytes}, &catalog->changes) ||
                               add(VerifiedFile{first, second, time_ms}, &catalog->verified)));
 }
 
 void sort_files(Catalog* catalog) {
+  std::ranges::sort(catalog->manifests, {},
+                    [](const ManifestFile& f) { return std::tuple(f.number, f.time_ms); });
   std::ranges::sort(catalog->bases, {},
                     [](const BaseFile& f) { return std::tuple(f.revision, f.time_ms); });
   std::ranges::sort(catalog->changes, {}, [](const ChangeFile& f) {
@@ -135,6 +138,10 @@ std::string ChangeFile::name() const {
 std::string VerifiedFile::name() const {
   return fmt::format("{:012}-{:012}-{}.verified", base_revision, last,
                      format_time(base_time_ms, kNameTime));
+}
+
+std::string ManifestFile::name() const {
+  return fmt::format("{:012}-{}.manifest", number, format_time(time_ms, kNameTime));
 }
 
 uint64_t Chain::last_revision() const {

@@ -56,6 +56,14 @@ struct KeyspaceFile {
   std::string name() const { return keyspace + ".keyspace"; }
 };
 
+// The keyspaces of the cluster from this time on, by the agent's clock.  See manifest.hpp.
+struct ManifestFile {
+  uint64_t number = 0;
+  uint64_t time_ms = 0;
+
+  std::string name() const;
+};
+
 // A file that is being written, or that a crash left behind.
 struct PartFile {
   std::string name;
@@ -86,6 +94,7 @@ struct Catalog {
   std::vector<VerifiedFile> verified;  // by base, then by last revision
   std::vector<PartFile> parts;
   std::string keyspace = {};  // empty for "default", and if the agent did not record it
+  std::vector<ManifestFile> manifests = {};  // by number, then by time; only "default" has any
 
   template <typename File>
   std::string path_of(const File& file) const {

@@ -107,6 +107,10 @@ std::vector<StoredFile> obsolete_files(const Catalog& catalog, const Retention& 
   for (const VerifiedFile& marker : catalog.verified) {
     if (&marker != verified) out.push_back({catalog.path_of(marker)});
   }
+  for (size_t i = 1; i < catalog.manifests.size(); ++i) {
+    if (catalog.manifests[i].time_ms < bases[first].time_ms)
+      out.push_back({catalog.path_of(catalog.manifests[i - 1])});
+  }
   // If an agent is still writing such a file, it only has to repeat the attempt.
   for (const PartFile& part : catalog.parts) {
     if (part.time_ms + kHourMs < bases.back().time_ms)

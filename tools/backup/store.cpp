@@ -1,7 +1,6 @@
 #include "backup/store.hpp"
 
 namespace kvstore::backup {
-namespace {
 
 Status put_marker(Destination& destination, const std::string& path, Bytes text) {
   Result<ScratchFile> file = ScratchFile::create();
@@ -9,8 +8,6 @@ Status put_marker(Destination& destination, const std::string& path, Bytes text)
   if (Status s = file->append(text); !s.ok()) return s;
   return destination.put(path, *file);
 }
-
-}  // namespace
 
 Result<Contents> read_contents(Destination& destination) {
   const Result<std::vector<StoredFile>> files = destination.list();

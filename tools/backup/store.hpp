@@ -14,6 +14,8 @@ Result<Contents> read_contents(Destination& destination);
 Status read_changes(Destination& destination, const Catalog& catalog, const ChangeFile& file,
                     const seal::KeyPtr& key, ChangeSink sink, RuleChanges* rules = nullptr);
 
+// Stores a small file.
+Status put_marker(Destination& destination, const std::string& path, Bytes text);
 // Records that the chain was verified.  Pruning keeps the newest verified chain.
 Status mark_verified(Destination& destination, const Catalog& catalog, const Chain& chain);
 // Records the name of the keyspace, which its cluster id no longer reveals once it is deleted.

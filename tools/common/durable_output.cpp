@@ -38,8 +38,9 @@ Status DurableOutput::open() {
   return Status();
 }
 
-Status DurableOutput::restart() {
-  if (::ftruncate(fd_.get(), 0) != 0 || ::lseek(fd_.get(), 0, SEEK_SET) != 0)
+Status DurableOutput::restart(uint64_t kept_bytes) {
+  const auto end = static_cast<off_t>(kept_bytes);
+  if (::ftruncate(fd_.get(), end) != 0 || ::lseek(fd_.get(), end, SEEK_SET) != end)
     return file_error(temporary_);
   return Status();
 }

@@ -20,8 +20,8 @@ class DurableOutput {
 
   Status open();
   Status write(Bytes bytes) { return write_all(fd_.get(), temporary_, bytes); }
-  // Discards everything written so far.
-  Status restart();
+  // Discards everything after the first `kept_bytes`.
+  Status restart(uint64_t kept_bytes = 0);
   // Syncs and renames the file.  Unless `replace` is true, fails if `path` exists.
   Status commit(bool replace);
 

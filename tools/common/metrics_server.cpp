@@ -1,5 +1,7 @@
 #include "common/metrics_server.hpp"
 
+#include <algorithm>
+
 #include <kvstore/sdk/text/host_port.hpp>
 
 #include <Poco/Net/HTTPRequestHandler.h>
@@ -71,13 +73,23 @@ class PocoMetricsServer final : public MetricsServer {
 std::string render_metrics(const std::string& prefix,
                            const std::map<std::string, std::string>& labels,
                            const std::vector<Metric>& metrics) {
+  return render_metrics(prefix, {{labels, metrics}});
+}
+
+std::string render_metrics(const std::string& prefix, const std::vector<MetricGroup>& groups) {
   using enum prometheus::MetricType;
-  prometheus::ClientMetric series;
-  for (const auto& [name, value] : labels) series.label.push_back({name, value});
   std::vector<prometheus::MetricFamily> families;
-  for (const auto& [name, value, help] : metrics) {
-    series.counter.value = series.gauge.value = value;  // the type selects one of them
-    families.push_back({prefix + name, help, name.ends_with("_total") ? Counter : Gauge, {series}});
+  for (const auto& [labels, metrics] : groups) {
+    prometheus::ClientMetric series;
+    for (const auto& [name, value] : labels) series.label.push_back({name, value});
+    for (const auto& [name, value, help] : metrics) {
+      series.counter.value = series.gauge.value = value;  // the type selects one of them
+      auto family = std::ranges::find(families, prefix + name, &prometheus::MetricFamily::name);
+      if (family == families.end())
+        family = families.insert(
+            family, {prefix + name, help, name.ends_with("_total") ? Counter : Gauge, {}});
+      family->metric.push_back(series);
+    }
   }
   return prometheus::TextSerializer().Serialize(families);
 }

@@ -26,6 +26,12 @@ std::string render_metrics(const std::string& prefix,
                            const std::map<std::string, std::string>& labels,
                            const std::vector<Metric>& metrics);
 
+struct MetricGroup {
+  std::map<std::string, std::string> labels;
+  std::vector<Metric> metrics;
+};
+std::string render_metrics(const std::string& prefix, const std::vector<MetricGroup>& groups);
+
 class MetricsServer {
  public:
   using Render = std::function<std::string()>;

@@ -166,6 +166,9 @@ class Agent {
 Failure Agent::tick() {
   if (Failure fatal = monitor_.fatal_error()) return fatal;
   const auto current = read_current(client_, key_);
+  // A permission may still be missing until there is a base.
+  if (!current || (writers_ && !writers_->session->is_base_required()))
+    monitor_.is_failing = !current;
   if (!current) {
     if (current.error().code == "wrong_cluster" && options_.client.cluster.empty())
       return follow_new_cluster(current.error());
@@ -255,6 +258,7 @@ Failure Agent::follow_new_cluster(const client::Error& error) {
 void Agent::stand_by(const client::Item& holder) {
   stop_writers();
   has_started_ = true;
+  monitor_.is_failing = false;
   if (std::exchange(holder_lease_, holder.lease) == holder.lease) return;
   monitor_.log(
       fmt::format("standing by: another agent writes the backup '{}' from {}. For a second "
@@ -375,6 +379,7 @@ void Agent::stop_writers() {
 
 Failure Agent::store_remaining() {
   const auto current = read_current(client_);
+  monitor_.is_failing = !current;
   const uint64_t revision = current ? current->revision : 0;
   monitor_.log("stopping: storing the remaining changes");
   if (!writers_->recorder.flush(revision, Clock::now() + kFlushTimeout))
@@ -410,6 +415,11 @@ std::optional<client::Error> run_agent(const AgentOptions& options, const AgentL
   const auto metrics =
       tools::MetricsServer::start(options.metrics_address, [&] { return monitor.metrics_text(); });
   if (!metrics) return local_error(metrics.status().message());
+  return run_monitored_agent(options, monitor, wait);
+}
+
+std::optional<client::Error> run_monitored_agent(const AgentOptions& options, Monitor& monitor,
+                                                 const AgentWait& wait) {
   auto client = create_pinned(options.client);
   if (!client) return client.error();
   Agent agent(options, monitor, std::move(*client));

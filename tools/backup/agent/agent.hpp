@@ -4,6 +4,7 @@
 #include <chrono>
 #include <functional>
 #include <optional>
+#include <semaphore>
 #include <string>
 
 #include <kvstore/client/client.hpp>
@@ -15,6 +16,8 @@ namespace kvstore::backup {
 
 using Clock = std::chrono::steady_clock;
 
+class Monitor;
+
 struct AgentOptions {
   client::ClientOptions client;
   std::string destination;  // must be valid for Destination::open()
@@ -23,6 +26,8 @@ struct AgentOptions {
   std::optional<Retention> retention;
   std::string metrics_address;  // empty: none
   std::chrono::milliseconds base_interval{}, base_interval_min{}, changes_interval{};
+  std::string token_dir = {};                       // see keyspace_options()
+  std::counting_semaphore<>* base_slots = nullptr;  // limits the concurrent bases of several agents
 };
 
 // Waits until the given time.  Returns false at once if the agent must stop.
@@ -34,5 +39,12 @@ using AgentLog = std::function<void(const std::string& line)>;
 // error that repeating cannot fix, such as a missing permission.  Other errors are logged.
 std::optional<client::Error> run_agent(const AgentOptions& options, const AgentLog& log,
                                        const AgentWait& wait);
+// Like run_agent(), but serves no metrics.
+std::optional<client::Error> run_monitored_agent(const AgentOptions& options, Monitor& monitor,
+                                                 const AgentWait& wait);
+// Like run_agent(), for all keyspaces.  An error in one of them does not end it.  The result names
+// those whose backup is incomplete at the end.
+std::optional<client::Error> run_cluster_agent(const AgentOptions& options, const AgentLog& log,
+                                               const AgentWait& wait);
 
 }  // namespace kvstore::backup

@@ -13,6 +13,7 @@ namespace {
 
 // A warning must not use up the time for the last base.
 constexpr std::chrono::seconds kKeyspaceCheckTimeout{2};
+constexpr std::chrono::milliseconds kBaseSlotInterval{100};
 
 // Returns a text that changes with the access rules and with the quotas of namespaces.
 client::Result<std::string> read_settings(client::Client& client) {
@@ -105,8 +106,13 @@ bool BaseTaker::step(client::Client& client) {
   has_unsaved_settings_ = last_base_ && *settings != base_settings_;
   const char* reason = reason_for_base(*settings);
   if (reason == nullptr) return true;
+  std::counting_semaphore<>* slots = session_.options.base_slots;
+  while (slots != nullptr && !slots->try_acquire()) {
+    if (!session_.sleep(kBaseSlotInterval)) return false;
+  }
   const Clock::time_point began = Clock::now();
   const bool is_stored = take_base(client, reason);
+  if (slots != nullptr) slots->release();
   // A failed attempt may have downloaded the whole state, so the pauses grow.
   pause_ticks_ = is_stored ? 1 : std::min(2 * pause_ticks_, kIdleIntervals);
   if (!is_stored) {
@@ -194,7 +200,7 @@ void BaseTaker::warn_of_omissions(client::Client& client, bool repeats) {
   const bool has_changed = std::exchange(omitted_, omitted) != omitted;
   if (omitted.empty() || !(has_changed || repeats)) return;
   session_.monitor.log("warning: this backup has only the keyspace 'default', not " + omitted +
-                       ": run an agent with --keyspace for each");
+                       ": pass --all-keyspaces");
 }
 
 void BaseTaker::record_keyspace(const Catalog& catalog) {

@@ -3,13 +3,11 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "common/metrics_server.hpp"
-
 namespace kvstore::backup {
 
 void Monitor::log(const std::string& line) {
   const std::lock_guard lock(mutex_);
-  log_(time_text(tools::unix_time_ms()) + " " + line);
+  log_(time_text(tools::unix_time_ms()) + " " + prefix_ + line);
 }
 
 void Monitor::log_failure(const std::string& action, const std::string& reason) {
@@ -28,10 +26,11 @@ void Monitor::log_failure(const std::string& action, const client::Error& error)
   if (error.kind != kUnauthenticated && error.kind != kPermissionDenied &&
       error.code != "tls_required")
     return log_failure(action, error.message);
-  set_fatal_error({error.kind, error.code, fmt::format("cannot {}: {}", action, error.message)});
+  set_fatal_error(
+      client::Error{error.kind, error.code, fmt::format("cannot {}: {}", action, error.message)});
 }
 
-void Monitor::set_fatal_error(client::Error error) {
+void Monitor::set_fatal_error(std::optional<client::Error> error) {
   const std::lock_guard lock(mutex_);
   fatal_error_ = std::move(error);
 }
@@ -59,9 +58,9 @@ std::string Monitor::status_json(const std::string& destination, const std::stri
   return status.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
-std::string Monitor::metrics_text() const {
+std::vector<tools::Metric> Monitor::metrics() const {
   const auto seconds = [](auto ms) { return static_cast<double>(ms) / 1000; };
-  const std::vector<tools::Metric> metrics = {
+  return {
       {"active", is_active, "1 if this agent writes the backups."},
       {"base_timestamp_seconds", seconds(base_time_ms.load()), "Time of the newest base."},
       {"base_interval_seconds", seconds(options_.base_interval.count()), "The value of --base."},
@@ -74,7 +73,10 @@ std::string Monitor::metrics_text() const {
        "Time of the newest verified base."},
       {"gaps_total", gaps, "Gaps in the changes."},
       {"failures_total", failures_, "Failed attempts to read the cluster or to store files."}};
-  return tools::render_metrics("kvstore_backup_", {{"name", options_.name}}, metrics);
+}
+
+std::string Monitor::metrics_text() const {
+  return tools::render_metrics("kvstore_backup_", {{"name", options_.name}}, metrics());
 }
 
 }  // namespace kvstore::backup

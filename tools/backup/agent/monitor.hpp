@@ -5,6 +5,7 @@
 #include <mutex>
 
 #include "backup/agent/agent.hpp"
+#include "common/metrics_server.hpp"
 #include "common/process.hpp"
 #include "lib/setup_errors.hpp"
 
@@ -12,24 +13,28 @@ namespace kvstore::backup {
 
 class Monitor {
  public:
-  Monitor(const AgentOptions& options, const AgentLog& log) : options_(options), log_(log) {}
+  // Each line of the log has `prefix` after its time.
+  Monitor(const AgentOptions& options, const AgentLog& log, std::string prefix = "")
+      : options_(options), prefix_(std::move(prefix)), log_(log) {}
 
   void log(const std::string& line);
   // Logs and counts a failed attempt.  `action` is a text such as "store the changes".
   void log_failure(const std::string& action, const std::string& reason);
   // Like log_failure(), but an error that repeating cannot fix is kept for fatal_error() instead.
   void log_failure(const std::string& action, const client::Error& error);
-  void set_fatal_error(client::Error error);
+  void set_fatal_error(std::optional<client::Error> error);
   std::optional<client::Error> fatal_error();
 
   void set_base(const BaseFile& base);
   // The value of the status key.
   std::string status_json(const std::string& destination, const std::string& cluster) const;
+  std::vector<tools::Metric> metrics() const;
   // The metrics in the text format of Prometheus.
   std::string metrics_text() const;
 
   // Times are Unix times.  0 means unknown.
   std::atomic<bool> is_active{false};
+  std::atomic<bool> is_failing{false};  // the keyspace cannot be read
   std::atomic<bool> has_reached_cluster{false};
   std::atomic<uint64_t> base_revision{0}, base_time_ms{0}, base_bytes{0};  // of the newest base
   std::atomic<uint64_t> verified_time_ms{0};  // of the newest verified base
@@ -41,6 +46,7 @@ class Monitor {
 
  private:
   const AgentOptions& options_;
+  const std::string prefix_;
   std::atomic<uint64_t> failures_{0};
   std::mutex mutex_;
   const AgentLog& log_;
