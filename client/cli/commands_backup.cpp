@@ -7,6 +7,7 @@
 
 #include <fmt/format.h>
 
+#include "all_keyspaces.hpp"
 #include "backup/agent/agent.hpp"
 #include "backup/retention.hpp"
 #include "display.hpp"
@@ -163,7 +164,24 @@ Result<backup::Contents> read_backups(const Options& options, backup::Destinatio
                   options.cluster.empty() ? "" : " of cluster " + options.cluster));
 }
 
+int list_all_keyspaces(const Options& options, Io& io) {
+  const Status listed =
+      for_each_backup(options, io, [&](const BackupSource& source, Io& own) -> Status {
+        if (source.catalog.bases.empty()) return source.catalog.newest_chain().status();
+        const backup::Period last = source.catalog.periods().back();
+        print_result(
+            options, own, catalog_document(source.catalog),
+            fmt::format("every moment from {} until {}\n", backup::time_text(last.first_time_ms),
+                        backup::time_text(last.last_time_ms)));
+        return Status();
+      });
+  if (listed.code() == Code::kNotFound)
+    return fail(options, io, {client::ErrorKind::kNotFound, "not_found", listed.message()});
+  return listed.ok() ? kExitDone : fail_locally(options, io, listed.message());
+}
+
 int run_backup_list(const Options& options, client::Client&, Io& io) {
+  if (options.all_keyspaces) return list_all_keyspaces(options, io);
   const auto destination = backup::Destination::open(options.backup.destination);
   if (!destination) return fail_locally(options, io, destination.status().message());
   const Result<backup::Contents> contents = read_backups(options, **destination, io);
@@ -186,13 +204,11 @@ int run_backup_list(const Options& options, client::Client&, Io& io) {
   return kExitDone;
 }
 
-Status run_backup_prune(const Options& options, Io& io) {
-  const Result<BackupSource> source = open_backup(options, io);
-  if (!source) return source.status();
+Status prune_backup(const Options& options, const BackupSource& source, Io& io) {
   const auto files =
-      backup::obsolete_files(source->catalog, *backup::parse_retention(options.backup.keep));
+      backup::obsolete_files(source.catalog, *backup::parse_retention(options.backup.keep));
   const bool dry_run = options.backup.dry_run;
-  if (Status s = dry_run ? Status() : backup::remove_files(*source->destination, files); !s.ok())
+  if (Status s = dry_run ? Status() : backup::remove_files(*source.destination, files); !s.ok())
     return s;
   if (options.format == Format::kJson) {
     Json paths = Json::array();
@@ -203,6 +219,13 @@ Status run_backup_prune(const Options& options, Io& io) {
   for (size_t i = 0; dry_run && i < files.size(); ++i) io.out << escape(files[i].path) << '\n';
   io.out << (dry_run ? "Would remove " : "OK removed ") << count_and_size(files, "file") << '\n';
   return Status();
+}
+
+Status run_backup_prune(const Options& options, Io& io) {
+  if (options.all_keyspaces)
+    return for_each_backup(options, io, std::bind_front(prune_backup, std::cref(options)));
+  const Result<BackupSource> source = open_backup(options, io);
+  return source ? prune_backup(options, *source, io) : source.status();
 }
 
 int run_backup_run(const Options& options, client::Client&, Io& io) {
@@ -217,11 +240,13 @@ int run_backup_run(const Options& options, client::Client&, Io& io) {
                              .metrics_address = given.metrics_address,
                              .base_interval = given.base,
                              .base_interval_min = given.base_min,
-                             .changes_interval = given.changes};
+                             .changes_interval = given.changes,
+                             .token_dir = given.token_dir};
   if (!given.keep.empty()) agent.retention = *backup::parse_retention(given.keep);
   EventLoop signals;
   const auto log = [&io](const std::string& line) { io.err << escape(line) + "\n" << std::flush; };
-  const auto error = backup::run_agent(agent, log, [&](backup::Clock::time_point until) {
+  const auto start = options.all_keyspaces ? backup::run_cluster_agent : backup::run_agent;
+  const auto error = start(agent, log, [&](backup::Clock::time_point until) {
     do {
       const std::optional<siginfo_t> signal = signals.wait(until);
       if (signal && signal->si_signo != SIGCHLD) return false;
@@ -276,6 +301,9 @@ void add_backup_run_command(CLI::App& group, Options& options) {
   add_duration(run, "--changes", given.changes, 50ms, 1h,
                "Time between change files; a disaster can lose the changes of this time")
       ->default_str("10s");
+  add_all_keyspaces(run, options, "Back up every keyspace with its settings, also future ones")
+      ->envname("KVSTORE_BACKUP_ALL_KEYSPACES");
+  add_token_dir(run, options);
   add_backup_keep(run, options);
   add_backup_key(run, options);
   run.add_option("--name", given.name,
@@ -324,6 +352,10 @@ Result<BackupSource> open_backup(const Options& options, Io& io) {
   std::ranges::sort(contents->clusters, std::greater(), [](const backup::Catalog& catalog) {
     return catalog.bases.empty() ? 0 : catalog.bases.back().time_ms;
   });
+  const auto has_manifests = [](const backup::Catalog& one) { return !one.manifests.empty(); };
+  if (options.keyspace.empty() && std::ranges::any_of(contents->clusters, has_manifests))
+    io.err << "This is a backup of all keyspaces. To restore, verify or prune them all, pass "
+              "--all-keyspaces.\n";
   if (contents->clusters.size() > 1 && options.command != "backup verify") {
     return invalid(
         fmt::format("{} has backups of {} clusters: find the id with 'backup list', and pass it "
@@ -353,6 +385,9 @@ void add_backup_commands(CLI::App& app, Options& options) {
     command->add_option("--key-file", options.key_file, "Ignored: this command needs no key")
         ->type_name("FILE");
   }
+  add_all_keyspaces(list, options, "Show the newest period of each current keyspace")
+      ->excludes("--periods-file");
+  add_all_keyspaces(prune, options, "Prune the backup of each current keyspace");
   add_backup_keep(prune, options)->required();
   prune.add_flag("--dry-run", options.backup.dry_run, "Only print the files");
   add_backup_restore_commands(group, options);

@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "all_keyspaces.hpp"
 #include "command.hpp"
 #include "commands_backup.hpp"
 #include "display.hpp"
@@ -20,6 +21,8 @@ namespace {
 
 // The number of revisions that `backup deletions` shows.
 constexpr size_t kDeletionsShownMax = 20;
+// The backup of an idle keyspace ends up to 5 minutes before the others, at the default interval.
+constexpr uint64_t kKeyspaceLagMsMax = 600'000;
 
 // An opened destination and the key of its files.
 struct Backups {
@@ -38,8 +41,11 @@ template <Status (*Run)(const Options&, const Backups&, Io&)>
 int with_backups(const Options& options, client::Client&, Io& io) {
   const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return fail_locally(options, io, key.status().message());
-  Result<BackupSource> source = open_backup(options, io);
-  const Status status = source ? Run(options, {std::move(*source), *key}, io) : source.status();
+  const auto run_on = [&](Result<BackupSource> source, Io& own) {
+    return source ? Run(options, {std::move(*source), *key}, own) : source.status();
+  };
+  const Status status = options.all_keyspaces ? for_each_backup(options, io, run_on)
+                                              : run_on(open_backup(options, io), io);
   return status.ok() ? kExitDone : fail_locally(options, io, status.message());
 }
 
@@ -61,6 +67,21 @@ Result<uint64_t> first_new_revision(const Options& options, const BackupSource& 
   return new_revision(options, newest);
 }
 
+Json restore_document(const Backups& backups, const restore::MomentReader& reader,
+                      std::optional<uint64_t> keys, uint64_t first_revision) {
+  return {{"restored", true},
+          {"cluster_id", backups.source.catalog.cluster},
+          {"revision", reader.revision()},
+          {"time", backup::time_text(reader.time_ms())},
+          {"time_ms", reader.time_ms()},
+          {"keys", keys ? Json(*keys) : Json()},
+          {"base_revision", reader.chain().base.revision},
+          {"changes", reader.changes()},
+          {"rules_complete", reader.has_all_rules()},
+          {"rules_time_ms", reader.rules_time_ms()},
+          {"new_revision", first_revision}};
+}
+
 Status restore_moment(const Options& options, const Backups& backups, Io& io) {
   const Result<uint64_t> revision = first_new_revision(options, backups.source);
   if (!revision) return revision.status();
@@ -80,18 +101,7 @@ Status restore_moment(const Options& options, const Backups& backups, Io& io) {
          << backup::time_text(reader.rules_time_ms())
          << ". Credentials that were revoked since then are valid again.\n";
   if (options.format == Format::kJson) {
-    print_json({{"restored", true},
-                {"cluster_id", backups.source.catalog.cluster},
-                {"revision", reader.revision()},
-                {"time", backup::time_text(reader.time_ms())},
-                {"time_ms", reader.time_ms()},
-                {"keys", *keys ? Json(**keys) : Json()},
-                {"base_revision", base.revision},
-                {"changes", reader.changes()},
-                {"rules_complete", reader.has_all_rules()},
-                {"rules_time_ms", reader.rules_time_ms()},
-                {"new_revision", *revision}},
-               io.out);
+    print_json(restore_document(backups, reader, *keys, *revision), io.out);
     return Status();
   }
   io.out << "OK " << moment_text(reader) << (*keys ? ", " + count_text(**keys, "key") : "")
@@ -106,13 +116,59 @@ Status restore_moment(const Options& options, const Backups& backups, Io& io) {
   return Status();
 }
 
+// The agent may have lost access to such a keyspace, or have missed its deletion.
+void warn_of_old_keyspaces(const ClusterBackup& found, Io& io) {
+  const Result<backup::Chain> first = found.contents.of(found.manifest[0].cluster).newest_chain();
+  for (const backup::ManifestEntry& keyspace : found.manifest) {
+    const Result<backup::Chain> chain = found.contents.of(keyspace.cluster).newest_chain();
+    if (!first || !chain || chain->last_time_ms() + kKeyspaceLagMsMax >= first->last_time_ms())
+      continue;
+    io.err << "Warning: the backup of '" << keyspace.name << "' ends at "
+           << backup::time_text(chain->last_time_ms()) << ", long before that of 'default'.\n";
+  }
+}
+
+Status restore_whole_backup(const Options& options, Io& io) {
+  const Result<seal::KeyPtr> key = read_key_file(options);
+  if (!key) return key.status();
+  const Result<ClusterBackup> found = open_cluster_backup(options, io);
+  if (!found) return found.status();
+  Backups backups{{backup::Destination::open(options.backup.destination).value(), {}, {}}, *key};
+  const Result<uint64_t> revision = first_new_revision(options, backups.source);
+  if (!revision) return revision.status();
+  if (!options.restore.until_ms) warn_of_old_keyspaces(*found, io);
+  const auto place = [&](const backup::ManifestEntry& keyspace, const std::filesystem::path& dir,
+                         RestorePlan plan, KeyspaceReport* report) -> Status {
+    backups.source.catalog = found->contents.of(keyspace.cluster);
+    restore::MomentReader reader = backups.reader(options);
+    plan.revision = *revision;
+    plan.if_new = options.restore.if_new;
+    plan.is_chosen = options.restore.until_ms.has_value();
+    const auto keys = place_moment(&reader, *key, dir, std::move(plan), io);
+    if (!keys) return keys.status();
+    warn_of_skipped(reader, io);
+    if (!reader.has_all_rules()) {
+      io.err << "Warning: the backup of '" << keyspace.name
+             << "' may lack changes of users, roles, service keys and quotas after "
+             << backup::time_text(reader.rules_time_ms()) << ".\n";
+    }
+    report->add(keyspace.name, restore_document(backups, reader, *keys, *revision),
+                moment_text(reader) + (*keys ? ", " + count_text(**keys, "key") : "") + '\n');
+    return Status();
+  };
+  Status status = restore_all_keyspaces(options, found->manifest, io, place);
+  if (status.ok()) io.err << "Credentials that were revoked after these times are valid again.\n";
+  return status;
+}
+
 int run_backup_restore(const Options& options, client::Client& client, Io& io) {
   if (options.restore.if_new && is_data_dir_used(options.data_dir)) {
     return print_result(options, io, {{"restored", false}},
                         "OK " + escape(options.data_dir) + " is not new: nothing was restored\n");
   }
-  if (Status s = check_data_dir(options.data_dir, options.force); !s.ok())
+  if (Status s = check_data_dir(options.data_dir, options.force, options.all_keyspaces); !s.ok())
     return fail_locally(options, io, s.message());
+  if (options.all_keyspaces) return offline<restore_whole_backup>(options, client, io);
   return with_backups<restore_moment>(options, client, io);
 }
 
@@ -309,9 +365,11 @@ void add_backup_restore_commands(CLI::App& backup, Options& options) {
     add_backup_key(command, options);
     return command;
   };
-  add("verify", with_backups<verify_backups>, "Read and check every file")
-      .add_flag("--restore", options.restore.starts_server,
-                "Also restore the newest state in a temporary server, and compare every key");
+  CLI::App& verify = add("verify", with_backups<verify_backups>, "Read and check every file");
+  add_all_keyspaces(verify, options, "Check the backup of each current keyspace")
+      ->envname("KVSTORE_BACKUP_ALL_KEYSPACES");
+  verify.add_flag("--restore", options.restore.starts_server,
+                  "Also restore the newest state in a temporary server, and compare every key");
 
   CLI::App& restore = add("restore", run_backup_restore,
                           "Prepare the data directory of a new cluster with the state at a moment");
@@ -328,6 +386,7 @@ void add_backup_restore_commands(CLI::App& backup, Options& options) {
   add_number(restore, "--revision-gap", options.revision_gap,
              "Start N revisions above the newest one in the destination (default: 1000000000)");
   add_restore_target(restore, options)->excludes("--if-new");
+  add_restore_of_all(restore, options)->excludes("--revision");
 
   CLI::App& exporter = add("export", with_backups<export_moment>,
                            "Print the keys at a moment, in the format that import reads");

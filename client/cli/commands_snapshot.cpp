@@ -2,6 +2,7 @@
 #include <filesystem>
 #include <optional>
 
+#include "all_keyspaces.hpp"
 #include "backup/omitted_keyspaces.hpp"
 #include "base/utc.hpp"
 #include "commands_backup.hpp"
@@ -60,27 +61,43 @@ class Download {
  public:
   Download(Io& io, const std::string& path, seal::KeyPtr key)
       : progress_(io, "snapshot save"), key_(std::move(key)), out_(io.out) {
-    begin_file();
     progress_.set_total(0, "bytes");
     if (path != "-") file_.emplace(path);
   }
 
   Status open() { return file_ ? file_->open() : Status(); }
 
-  bool feed(uint64_t offset, std::string_view bytes) {
-    status_ = write(offset, bytes);
-    progress_.update(reader_->bytes());
-    return status_.ok();
+  // Appends the snapshot of the client's keyspace, and returns its size in the output.
+  client::Result<uint64_t> add(client::Client& client, const client::ReadOptions& read) {
+    start_ = bytes_;
+    begin_file();
+    Status status;
+    const auto saved = client.save_snapshot(read, [&](uint64_t offset, std::string_view bytes) {
+      status = write(offset, bytes);
+      progress_.update(bytes_);
+      return status.ok();
+    });
+    progress_.finish();
+    if (status.ok() && !saved) return saved.error();
+    if (status.ok()) status = reader_->finish();
+    if (status.ok() && encrypter_) status = output(encrypter_->finish());
+    if (!status.ok()) return local_error(status.message());
+    server_ = saved->server;
+    return bytes_ - start_;
   }
-  const Status& status() const { return status_; }
+  // These describe the last snapshot.
+  const SnapshotFileReader& reader() const { return *reader_; }
+  const std::string& server() const { return server_; }
 
-  void end_progress() { progress_.finish(); }
+  Status output(Bytes bytes) {
+    bytes_ += bytes.size();
+    if (file_) return file_->write(bytes);
+    return out_ << bytes ? Status() : Status(Code::kIo, "cannot write to standard output");
+  }
+
   Status finish(bool replace) {
-    if (Status s = reader_->finish(); !s.ok()) return s;
-    if (Status s = encrypter_ ? output(encrypter_->finish()) : Status(); !s.ok()) return s;
     return file_ ? file_->commit(replace) : Status();  // run() checks standard output
   }
-  const SnapshotFileReader& reader() const { return *reader_; }
 
  private:
   void begin_file() {
@@ -92,16 +109,12 @@ class Download {
     if (offset == 0 && reader_->bytes() != 0) {
       // The download restarted on another server, whose snapshot is different.
       if (!file_) return {Code::kIo, "the download was interrupted"};
-      if (Status s = file_->restart(); !s.ok()) return s;
+      if (Status s = file_->restart(start_); !s.ok()) return s;
+      bytes_ = start_;
       begin_file();
     }
     if (Status s = reader_->feed(bytes); !s.ok()) return s;
     return output(encrypter_ ? encrypter_->feed(bytes) : bytes);
-  }
-
-  Status output(std::string_view bytes) {
-    if (file_) return file_->write(bytes);
-    return out_ << bytes ? Status() : Status(Code::kIo, "cannot write to standard output");
   }
 
   Progress progress_;
@@ -110,7 +123,9 @@ class Download {
   std::optional<SnapshotFileReader> reader_;
   std::ostream& out_;  // used if there is no file
   std::optional<tools::DurableOutput> file_;
-  Status status_;
+  uint64_t bytes_ = 0;  // of the output
+  uint64_t start_ = 0;  // of the last snapshot in it
+  std::string server_;
 };
 
 void print_member_table(const wire::SnapshotFileHeader& header, Io& io) {
@@ -149,7 +164,40 @@ void warn_of_omitted_keyspaces(const Options& options, client::Client& client, I
       is_stale ? backup::kUnnamedKeyspaces : backup::omitted_keyspaces(client);
   if (omitted.empty()) return;
   io.err << "Warning: the snapshot has only the keyspace 'default', not " << escape(omitted)
-         << ". Save each with --keyspace.\n";
+         << ". To save them too, pass --all-keyspaces.\n";
+}
+
+int save_all_keyspaces(const Options& options, const seal::KeyPtr& key, Download* download,
+                       Io& io) {
+  const auto connect = [&](const std::string& name, const std::string& cluster) {
+    return client::Client::create(backup::keyspace_options(
+        options.client_options(), options.backup.token_dir, name, cluster));
+  };
+  auto lister = connect("default", options.cluster);
+  auto manifest = lister ? backup::fetch_manifest(*lister) : lister.error();
+  if (!manifest) return fail(options, io, manifest.error());
+  if (Status s = download->output(kClusterSnapshotMagic); !s.ok())
+    return fail_locally(options, io, s.message());
+  KeyspaceReport report;
+  for (backup::ManifestEntry& keyspace : *manifest) {
+    auto client = connect(keyspace.name, keyspace.cluster);
+    const auto bytes = client ? download->add(*client, options.read) : client.error();
+    if (!bytes) {
+      client::Error error = bytes.error();
+      error.message = "keyspace '" + keyspace.name + "': " + error.message;
+      return fail(options, io, error);
+    }
+    const SnapshotFileReader& reader = download->reader();
+    keyspace.bytes = *bytes;
+    keyspace.fingerprint = reader.fingerprint();
+    report.add(keyspace.name, document_of(reader), summary_of(reader, io) + '\n');
+  }
+  Status status = download->output(cluster_snapshot_trailer(*manifest, key));
+  if (status.ok()) status = download->finish(options.force);
+  if (!status.ok()) return fail_locally(options, io, status.message());
+  if (options.file == "-") return kExitDone;
+  return print_result(options, io, report.document,
+                      report.text + "OK " + count_text(manifest->size(), "keyspace") + '\n');
 }
 
 int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
@@ -160,11 +208,8 @@ int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
   if (!key) return fail_locally(options, io, key.status().message());
   Download download(io, options.file, *key);
   if (Status s = download.open(); !s.ok()) return fail_locally(options, io, s.message());
-  const auto saved = client.save_snapshot(
-      options.read,
-      [&](uint64_t offset, std::string_view bytes) { return download.feed(offset, bytes); });
-  download.end_progress();
-  if (!download.status().ok()) return fail_locally(options, io, download.status().message());
+  if (options.all_keyspaces) return save_all_keyspaces(options, *key, &download, io);
+  const auto saved = download.add(client, options.read);
   if (!saved) return fail(options, io, saved.error());
   if (Status s = download.finish(options.force); !s.ok())
     return fail_locally(options, io, s.message());
@@ -172,16 +217,36 @@ int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
     warn_of_omitted_keyspaces(options, client, io);
   if (!to_file) return kExitDone;
   Json document = document_of(download.reader());
-  document["server"] = saved->server;
+  document["server"] = download.server();
   return print_result(options, io, document, "OK " + summary_of(download.reader(), io) + '\n');
+}
+
+Status show_all_keyspaces(const Options& options, SnapshotInput* source, const seal::KeyPtr& key,
+                          Io& io) {
+  KeyspaceReport report;
+  for (const backup::ManifestEntry& keyspace : source->manifest()) {
+    SnapshotFileReader reader;
+    Progress progress(io, "snapshot status");
+    Status status = source->select(keyspace.name);
+    if (status.ok()) status = source->read(key, &progress, &reader);
+    if (status.ok()) status = reader.check_feature_level();
+    if (!status.ok()) return in_keyspace(keyspace.name, status);
+    Json document = document_of(reader);
+    document["settings"] = Json::parse(keyspace.settings);
+    report.add(keyspace.name, document,
+               summary_of(reader, io) + ", taken " + time_text(reader.header()->created_ms) + '\n');
+  }
+  print_result(options, io, report.document, report.text);
+  return Status();
 }
 
 Status run_snapshot_status(const Options& options, Io& io) {
   const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return key.status();
-  Result<SnapshotInput> source = SnapshotInput::open(options.file, io);
+  Result<SnapshotInput> source = SnapshotInput::open(options, *key, io);
   if (!source) return source.status();
   if (source->is_etcd()) return show_etcd_file(options, *source, io);
+  if (source->needs_selection()) return show_all_keyspaces(options, &*source, *key, io);
   SnapshotFileReader reader;
   Progress progress(io, "snapshot status");
   if (Status s = source->read(*key, &progress, &reader); !s.ok()) return s;
@@ -211,31 +276,62 @@ Status run_snapshot_status(const Options& options, Io& io) {
   return Status();
 }
 
-Status run_snapshot_restore(const Options& options, Io& io) {
-  const fs::path dir = options.data_dir;
-  const std::string path = (dir / wire::kRestoreFileName).string();
-  if (Status s = check_data_dir(dir, options.force); !s.ok()) return s;
-  const Result<seal::KeyPtr> key = read_key_file(options);
-  if (!key) return key.status();
-  Result<SnapshotInput> source = SnapshotInput::open(options.file, io, /*is_read_twice=*/true);
-  if (!source) return source.status();
-  if (source->is_etcd()) return restore_etcd_file(options, *source, *key, io);
+// Copies the snapshot through `reader` into `dir`, and returns the first new revision.
+Result<uint64_t> place_snapshot(const Options& options, SnapshotInput* source,
+                                const seal::KeyPtr& key, const fs::path& dir, RestorePlan plan,
+                                SnapshotFileReader* reader, Io& io) {
   Progress progress(io, "snapshot restore");
   // Verify the whole file before copying it, so that an invalid file changes nothing.
   SnapshotFileReader first;
-  if (Status s = source->read(*key, &progress, &first); !s.ok()) return s;
+  if (Status s = source->read(key, &progress, &first); !s.ok()) return s;
   if (Status s = first.check_feature_level(); !s.ok())
     return invalid(options.file + ": " + s.message());
   const Result<uint64_t> revision = new_revision(options, first.header()->revision);
-  Status prepared = revision ? tools::make_folders(dir) : revision.status();
-  if (prepared.ok()) prepared = write_plan(dir, {first.fingerprint(), *revision});
-  if (!prepared.ok()) return prepared;
+  if (Status s = revision ? tools::make_folders(dir) : revision.status(); !s.ok()) return s;
+  plan.fingerprint = first.fingerprint();
+  plan.revision = *revision;
+  if (Status s = write_plan(dir, plan); !s.ok()) return s;
+  const std::string path = (dir / wire::kRestoreFileName).string();
   tools::DurableOutput copy(path, path + ".tmp");
   if (Status s = copy.open(); !s.ok()) return s;
-  SnapshotFileReader reader;
   const auto write = [&](std::string_view bytes) { return copy.write(bytes); };
-  if (Status s = source->read(*key, &progress, &reader, write); !s.ok()) return s;
+  if (Status s = source->read(key, &progress, reader, write); !s.ok()) return s;
   if (Status s = copy.commit(options.force); !s.ok()) return s;
+  return plan.revision;
+}
+
+Status restore_whole_snapshot(const Options& options, SnapshotInput* source,
+                              const seal::KeyPtr& key, Io& io) {
+  const auto place = [&](const backup::ManifestEntry& keyspace, const fs::path& dir,
+                         RestorePlan plan, KeyspaceReport* report) -> Status {
+    if (Status s = source->select(keyspace.name); !s.ok()) return s;
+    SnapshotFileReader reader;
+    const auto revision = place_snapshot(options, source, key, dir, std::move(plan), &reader, io);
+    if (!revision) return revision.status();
+    Json document = document_of(reader);
+    document["new_revision"] = *revision;
+    report->add(keyspace.name, document, summary_of(reader, io) + '\n');
+    return Status();
+  };
+  return restore_all_keyspaces(options, source->manifest(), io, place);
+}
+
+Status run_snapshot_restore(const Options& options, Io& io) {
+  const fs::path dir = options.data_dir;
+  const std::string path = (dir / wire::kRestoreFileName).string();
+  if (Status s = check_data_dir(dir, options.force, /*has_keyspaces=*/true); !s.ok()) return s;
+  const Result<seal::KeyPtr> key = read_key_file(options);
+  if (!key) return key.status();
+  Result<SnapshotInput> source = SnapshotInput::open(options, *key, io, /*is_read_twice=*/true);
+  if (!source) return source.status();
+  if (source->needs_selection() && options.as_keyspace.empty())
+    return restore_whole_snapshot(options, &*source, *key, io);
+  if (options.all_keyspaces) return source->named(invalid("it was saved without --all-keyspaces"));
+  if (Status s = check_data_dir(dir, options.force, /*has_keyspaces=*/false); !s.ok()) return s;
+  if (source->is_etcd()) return restore_etcd_file(options, *source, *key, io);
+  SnapshotFileReader reader;
+  const Result<uint64_t> revision = place_snapshot(options, &*source, *key, dir, {}, &reader, io);
+  if (!revision) return revision.status();
   if (options.format == Format::kJson) {
     Json document = document_of(reader);
     document["path"] = path;
@@ -296,7 +392,11 @@ void add_snapshot_commands(CLI::App& app, Options& options) {
   add_file(save, "Output file; - writes to standard output");
   save.add_flag("--force", options.force, "Overwrite an existing file");
   add_consistency(save, options);
+  add_all_keyspaces(save, options, "Save every keyspace with its settings");
+  add_token_dir(save, options);
   save.callback([&options] {
+    require(!options.all_keyspaces || options.protocol == Protocol::kHttp,
+            "--all-keyspaces needs --protocol http");
     require(options.file != "-" || options.format != Format::kJson,
             "--format json cannot be used when FILE is standard output");
   });
@@ -329,6 +429,7 @@ void add_snapshot_commands(CLI::App& app, Options& options) {
                 "writes after the snapshot")
       ->excludes(gap);
   add_restore_target(restore, options);
+  add_restore_of_all(restore, options);
   CLI::App& convert = add_command(snapshot, options, "convert", offline<run_snapshot_convert>,
                                   "Convert a snapshot file for etcdutl snapshot restore (offline)");
   add_source(convert);

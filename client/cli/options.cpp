@@ -286,6 +286,7 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
         (options.protocol == Protocol::kGrpc ? kDefaultGrpcServer : kDefaultHttpServer)};
   }
   options.command = command_of(app);
+  if (options.all_keyspaces) options.keyspace.clear();  // it may come from the environment
   if (concerns_cluster(options.command) && !options.keyspace.empty())
     options.keyspace = options.protocol == Protocol::kHttp ? "default" : "";
   return options;

@@ -64,6 +64,7 @@ struct BackupOptions {
   std::string keep;  // empty: run does not prune
   bool dry_run = false;
   std::string periods_file;  // of list; empty: none
+  std::string token_dir;     // of run and snapshot save; empty: none
   // Options of run.
   std::string name = "default";
   std::string metrics_address;  // empty: none
@@ -75,6 +76,7 @@ struct BackupOptions {
 // Options of backup restore, export, deletions and verify, and the moment of undo.
 struct RestoreOptions {
   std::optional<uint64_t> revision, until_ms;  // neither: the newest state
+  std::vector<std::string> skipped_keyspaces;
   bool if_new = false;
   bool starts_server = false;  // verify --restore
   uint64_t at_least = 0, since_ms = 0;
@@ -130,6 +132,7 @@ struct Options {
   bool from_etcd = false;                // snapshot status, snapshot restore
   bool keep_revisions = false;           // snapshot restore
   std::string key_file;                  // snapshot, backup; empty: no encryption
+  bool all_keyspaces = false;            // snapshot, backup
   bool raw = false;
   std::string output;
   client::ListOptions list;

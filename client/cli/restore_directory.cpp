@@ -14,6 +14,7 @@
 #include "progress.hpp"
 #include "restore/keys.hpp"
 #include "seal/sealed_file.hpp"
+#include "wire/cluster_restore.hpp"
 #include "wire/etcd_guard.hpp"
 #include "wire/replay_file.hpp"
 
@@ -142,7 +143,7 @@ bool is_data_dir_used(const std::filesystem::path& dir) {
   return exists(dir / "node.json", ignored) || exists(dir / wire::kRestoreFileName, ignored);
 }
 
-Status check_data_dir(const std::filesystem::path& dir, bool force) {
+Status check_data_dir(const std::filesystem::path& dir, bool force, bool has_keyspaces) {
   std::error_code error;
   if (!exists(dir, error) && !error) return Status();
   if (exists(dir / "node.json", error)) {
@@ -158,6 +159,10 @@ Status check_data_dir(const std::filesystem::path& dir, bool force) {
                      " already exists and is ready to be restored; use --force to replace it");
     }
     if (name == "LOCK" || name == "lost+found" || wire::is_restore_file(name)) continue;
+    // Without a plan, the folder is not from this command, which would delete it.
+    if (has_keyspaces && name == wire::kKeyspaceRestoresName &&
+        exists(dir / wire::kRestorePlanName, error))
+      continue;
     const std::string guard = wire::kEtcdGuardName;
     if ((name == guard || name == guard + ".tmp") && it->is_regular_file(error)) continue;
     return invalid(dir.string() + " is not empty (" + escape(name) +
@@ -206,6 +211,10 @@ Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan) {
                            {"last", plan.changes->last_revision}};
   } else if (::unlink(changes.c_str()) != 0 && errno != ENOENT) {
     return tools::file_error(changes);
+  }
+  if (!plan.keyspaces.empty()) {
+    document["format"] = wire::kRestorePlanKeyspacesFormat;
+    document["keyspaces"] = Json::parse(plan.keyspaces);
   }
   // Any backup may be meant for kvstore-etcd.
   if (Status s = write_small_file(dir, wire::kEtcdGuardName, wire::kEtcdGuardText); !s.ok())

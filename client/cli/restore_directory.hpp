@@ -16,7 +16,7 @@ namespace kvstore::cli {
 // Returns true if the directory belongs to a node, or holds a complete restore.
 bool is_data_dir_used(const std::filesystem::path& dir);
 // Checks that `dir` can be restored into.  Ignores files left by an interrupted restore.
-Status check_data_dir(const std::filesystem::path& dir, bool force);
+Status check_data_dir(const std::filesystem::path& dir, bool force, bool has_keyspaces);
 
 // Returns the first revision of the new cluster.  `newest` is the newest revision of the old one.
 Result<uint64_t> new_revision(const Options& options, uint64_t newest);
@@ -44,6 +44,7 @@ struct RestorePlan {
   uint64_t moment_revision = 0, moment_time_ms = 0;
   bool is_chosen = false;  // the operator named the moment, so a newer one must not replace it
   bool is_of_etcd_member = false;  // another member's database may be newer
+  std::string keyspaces = {};      // JSON, see wire/cluster_restore.hpp; empty: one keyspace
 };
 
 // Call it after writing the changes, and before writing the snapshot file.  If the plan has no

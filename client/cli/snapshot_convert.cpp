@@ -22,7 +22,7 @@ Result<std::string> read_root_hash(const Options& options, Io& io) {
 
 Status load_pairs(const Options& options, const seal::KeyPtr& key, Io& io,
                   etcd::ScratchState* state) {
-  Result<SnapshotInput> input = SnapshotInput::open(options.file, io);
+  Result<SnapshotInput> input = SnapshotInput::open(options, key, io);
   if (Status s = input ? state->open() : input.status(); !s.ok()) return s;
   if (input->is_etcd()) {
     Result<etcd::State> loaded = load_etcd_file(options, *input, io);

@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <fmt/format.h>
 
+#include "base/codec.hpp"
 #include "etcd/archive.hpp"
 #include "seal/sealed_file.hpp"
 
@@ -49,12 +50,82 @@ Result<SnapshotInput> SnapshotInput::open(const std::string& path, Io& io, bool 
               fmt::format("it is packed with {}, and only gzip and zip are supported: unpack it "
                           "first, or through a pipe with - as FILE",
                           format)};
-  } else if (input.stream_ && (is_packed || input.is_etcd() || (is_plain && is_read_twice))) {
+  } else if (input.stream_ && (is_packed || input.is_etcd() || input.needs_selection() ||
+                               (is_plain && is_read_twice))) {
     status = input.copy_from([&](tools::ByteSink sink) { return input.read_stream(sink); });
   }
   if (status.ok() && is_packed) status = input.unpack(format);
   if (!status.ok()) return input.named(status);
   return input;
+}
+
+Result<SnapshotInput> SnapshotInput::open(const Options& options, const seal::KeyPtr& key, Io& io,
+                                          bool is_read_twice) {
+  Result<SnapshotInput> input = open(options.file, io, is_read_twice);
+  if (!input || !input->needs_selection()) return input;
+  if (Status s = input->read_trailer(key); !s.ok()) return input->named(s);
+  if (options.keyspace.empty()) return input;
+  if (Status s = input->select(options.keyspace); !s.ok()) return s;
+  io.err << "The file has all keyspaces, but only '" << options.keyspace << "' is used.\n";
+  return input;
+}
+
+std::string cluster_snapshot_trailer(const backup::Manifest& manifest, const seal::KeyPtr& key) {
+  std::string trailer = backup::encode_manifest(manifest);
+  if (key) {
+    seal::FileWriter encrypter(key);
+    trailer = encrypter.feed(trailer);
+    trailer += encrypter.finish();
+  }
+  Encoder(&trailer).u32(static_cast<uint32_t>(trailer.size()));
+  return trailer;
+}
+
+Status SnapshotInput::read_trailer(const seal::KeyPtr& key) {
+  const auto damaged = [] { return corrupt("the file is incomplete or damaged"); };
+  const uint64_t end = bytes_ - sizeof(uint32_t);
+  std::string size, stored, text;
+  if (Status s = etcd::read_extent(fd(), {end, sizeof(uint32_t)}, &size); !s.ok()) return s;
+  const uint64_t bytes = Decoder(size).u32();
+  if (bytes > backup::kManifestBytesMax || bytes > end) return damaged();
+  Status status = etcd::read_extent(fd(), {end - bytes, bytes}, &stored);
+  seal::FileReader decrypter(key, "--key-file");
+  const auto append = [&](Bytes plaintext) {
+    text += plaintext;
+    return Status();
+  };
+  if (status.ok()) status = decrypter.feed(stored, append);
+  if (status.ok()) status = decrypter.finish(append);
+  if (!status.ok()) return status;
+  Result<backup::Manifest> manifest = backup::decode_manifest(text);
+  if (!manifest) return manifest.status();
+  manifest_ = std::move(*manifest);
+  uint64_t total = kClusterSnapshotMagic.size() + bytes;
+  for (const backup::ManifestEntry& entry : manifest_) total += std::min(entry.bytes, end);
+  return total == end ? Status() : damaged();
+}
+
+Status SnapshotInput::select(const std::string& keyspace) {
+  part_offset_ = kClusterSnapshotMagic.size();
+  for (const backup::ManifestEntry& entry : manifest_) {
+    if (entry.name == keyspace) {
+      part_ = entry;
+      return Status();
+    }
+    part_offset_ += entry.bytes;
+  }
+  return named(invalid("it has no keyspace '" + keyspace + "': see 'snapshot status'"));
+}
+
+Status SnapshotInput::read_part(tools::ByteSink sink) {
+  for (uint64_t done = 0; done < part_->bytes; done += tools::kPieceBytes) {
+    const uint64_t bytes = std::min<uint64_t>(tools::kPieceBytes, part_->bytes - done);
+    std::string piece;
+    if (Status s = etcd::read_extent(fd(), {part_offset_ + done, bytes}, &piece); !s.ok())
+      return named(s);
+    if (Status s = sink(piece); !s.ok()) return s;
+  }
+  return Status();
 }
 
 Status SnapshotInput::named(const Status& status) const {
@@ -129,7 +200,8 @@ Status SnapshotInput::unpack(Bytes format) {
 Status SnapshotInput::read(const seal::KeyPtr& key, Progress* progress,
                            wire::SnapshotFileReader* reader,
                            const std::function<Status(Bytes)>& sink) {
-  progress->set_total(bytes_, "bytes");
+  if (needs_selection()) return named(invalid("it has all keyspaces: name one with --keyspace"));
+  progress->set_total(part_ ? part_->bytes : bytes_, "bytes");
   seal::FileReader decrypter(key, "--key-file");
   const auto feed = [&](Bytes plaintext) { return reader->feed(plaintext); };
   uint64_t done = 0;
@@ -138,9 +210,13 @@ Status SnapshotInput::read(const seal::KeyPtr& key, Progress* progress,
     const Status fed = named(decrypter.feed(piece, feed));
     return fed.ok() && sink ? sink(piece) : fed;
   };
-  Status status = stream_ ? read_stream(take) : tools::read_all(fd(), name_, take);
+  Status status = part_     ? read_part(take)
+                  : stream_ ? read_stream(take)
+                            : tools::read_all(fd(), name_, take);
   progress->finish();
   if (status.ok()) status = named(decrypter.finish(feed));
+  if (status.ok() && part_ && part_->fingerprint != reader->fingerprint())
+    status = named(corrupt("a part does not belong to this file"));
   return status.ok() ? named(reader->finish()) : status;
 }
 

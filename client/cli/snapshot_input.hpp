@@ -6,12 +6,18 @@
 #include <optional>
 #include <string>
 
+#include "backup/manifest.hpp"
 #include "etcd/file.hpp"
 #include "progress.hpp"
 #include "seal/cipher.hpp"
 #include "wire/snapshot_file.hpp"
 
 namespace kvstore::cli {
+
+// A snapshot of all keyspaces is this magic, a snapshot file for each, and this trailer.
+// tools/backup/README.md has the format.
+inline constexpr Bytes kClusterSnapshotMagic = "KVSCLST\n";
+std::string cluster_snapshot_trailer(const backup::Manifest& manifest, const seal::KeyPtr& key);
 
 // A snapshot of kvstore or a file of etcd, which may be compressed or come from a pipe.  Where
 // needed, it is copied to a temporary file.
@@ -20,6 +26,17 @@ class SnapshotInput {
   // "-" is standard input.  Without `is_read_twice`, read() may be called only once.  Errors name
   // the file.
   static Result<SnapshotInput> open(const std::string& path, Io& io, bool is_read_twice = false);
+
+  // Like open(), for FILE.  In a snapshot of all keyspaces, it reads the manifest, and selects
+  // --keyspace if that is given.
+  static Result<SnapshotInput> open(const Options& options, const seal::KeyPtr& key, Io& io,
+                                    bool is_read_twice = false);
+
+  // True for a snapshot of all keyspaces, until one is selected.
+  bool needs_selection() const { return head_.starts_with(kClusterSnapshotMagic) && !part_; }
+  const backup::Manifest& manifest() const { return manifest_; }
+  // Makes read() deliver this keyspace.
+  Status select(const std::string& keyspace);
 
   bool is_etcd() const { return etcd::Bolt::has_magic(head_); }
   // Requires is_etcd().
@@ -37,6 +54,8 @@ class SnapshotInput {
   Status read_stream(tools::ByteSink sink);
   Status copy_from(FunctionRef<Status(tools::ByteSink)> source);
   Status unpack(Bytes format);
+  Status read_trailer(const seal::KeyPtr& key);
+  Status read_part(tools::ByteSink sink);
   int fd() const { return copy_ ? copy_->fd() : file_.get(); }
 
   std::string name_;
@@ -45,6 +64,9 @@ class SnapshotInput {
   tools::Descriptor file_;
   std::optional<tools::ScratchFile> copy_;
   std::unique_ptr<std::istream> stream_;  // the bytes after head_, unless there is a file
+  backup::Manifest manifest_;
+  std::optional<backup::ManifestEntry> part_;  // the selected keyspace
+  uint64_t part_offset_ = 0;
 };
 
 }  // namespace kvstore::cli

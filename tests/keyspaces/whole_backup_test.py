@@ -1,0 +1,203 @@
+"""Goal: one snapshot or backup has all keyspaces, and one command restores them.
+
+Method: the commands of docs/backup.md with --all-keyspaces, against real servers.
+"""
+import json
+import shutil
+import subprocess
+import urllib.request
+import zlib
+from datetime import UTC, datetime
+
+from backup.agent import CLIENT, Agent, new_key
+from harness import Cluster, basic, equal, free_port, wait_for
+from spaces import add_host, client, create, encrypted_node, ok, refusal, refused_start, run_client, turn_auth_on
+
+ALL = "--all-keyspaces"
+SETTINGS = ("keys_max", "bytes_max", "history_keep", "history_keep_revisions", "history_keep_ms", "history_bytes_max")
+
+
+def listed(node):
+    return {one["name"]: one for one in ok(node, "GET", "/keyspaces")["keyspaces"]}
+
+
+def settings(node):
+    """Three nodes have room for at most three replicas."""
+    return {name: (min(3, len(one["replicas"])), one["auth"], *map(one.get, SETTINGS))
+            for name, one in listed(node).items()}
+
+
+def await_healthy(node):
+    wait_for("all keyspaces", lambda: all(one["status"] == "ok" for one in listed(node).values()))
+
+
+def secret_file(path, text):
+    path.touch(0o600)
+    path.write_text(text)
+    return path
+
+
+def names_in(node, *command):
+    return sorted(one["name"] for one in json.loads(client(node, "--format=json", *command))["keyspaces"])
+
+
+def test_six_nodes_are_restored_onto_three():
+    def host(cluster, name):
+        leader = ok(cluster[0], "GET", "/keyspaces/" + name)["leader"]
+        return next(node for node in cluster.nodes if node.name == leader)
+
+    keyspaces = {"a": {"replicas": 1}, "b": {"replicas": 5}, "c": {"keys_max": 50, "bytes_max": 1 << 20},
+                 "d": {"history_keep": "until_compacted"}, "e": {"history_keep_ms": 5000},
+                 "f": {"replicas": 1}, "g": {"replicas": 2}, "h": {"nodes": ["node4", "node5", "node6"]}}
+    with encrypted_node(3) as old:
+        for _ in range(3):
+            add_host(old)
+        turn_auth_on(old)
+        file, folder, key = old.dir / "snapshot", old.dir / "backup", new_key(old.dir / "backup.key")
+        flags = [ALL, "--key-file", key, "--user=root", "--password-file", secret_file(old.dir / "root", "secret")]
+        with Agent(old, folder, *flags, changes="10s") as agent:
+            for name, given in keyspaces.items():
+                create(old[0], name, **given)
+            agent.wait_log("stored a base", 9)
+            expected = settings(old[0])
+            for name in expected:
+                ok(host(old, name), "PUT", f"/keyspaces/{name}/auth/users/app", {"password": "of " + name})
+                ok(host(old, name), "PUT", f"/keyspaces/{name}/kv/k", "plaintext of " + name)
+        client(old[0], "snapshot", "save", file, *flags)
+        assert b"plaintext" not in file.read_bytes()
+        equal(names_in(old[0], "snapshot", "status", file, "--key-file", key), sorted(expected))
+        for node in old.nodes:
+            node.kill()
+
+        for command in ["snapshot", "restore", file], ["backup", "restore", "--from", folder, ALL]:
+            new = encrypted_node(3)
+            new.use(authorization=basic("root", "secret"))
+            new[0].settings["encryption.restore_key"] = f"file:{key}"
+            client(new[0], *command, "--key-file", key, "--data-dir", new[0].data_dir)
+            with new:
+                equal(set(listed(new[1])), set(expected))
+                await_healthy(new[0])
+                equal(settings(new[0]), expected)
+                equal(len({one["preferred_leader"] for one in listed(new[0]).values() if one["group"]}), 3)
+                for name in expected:
+                    node, path = host(new, name), "/keyspaces/" + name
+                    equal(ok(node, "GET", path + "/kv/k?raw").decode(), "plaintext of " + name)
+                    ok(node.using(authorization=basic("app", "of " + name)), "GET", path + "/auth")
+                    equal(refusal(node.using(authorization=None), "GET", path + "/kv/k"), (401, "unauthenticated"))
+                equal(list(new[0].data_dir.glob("restores/*")), [])
+
+
+def test_the_agent_follows_the_catalog():
+    with Cluster(1) as old:
+        node, folder = old[0], old.dir / "backup"
+        for name in "deleted", "again":
+            create(node, name)
+            ok(node, "PUT", f"/keyspaces/{name}/kv/k", "old")
+        with Agent(old, folder, ALL) as agent:
+            agent.wait_log("stored a base", 3)
+            before = datetime.now(UTC).isoformat(timespec="milliseconds")
+            for name in "deleted", "again":
+                ok(node, "PUT", f"/keyspaces/{name}/kv/k", "later")
+                files = folder / listed(node)[name]["cluster_id"]
+                wait_for("the change", lambda files=files: list(files.glob("*.changes")))
+            ok(node, "DELETE", "/keyspaces/again")
+            create(node, "again")
+            ok(node, "PUT", "/keyspaces/again/kv/k", "new")
+            ok(node, "PUT", "/keyspaces/again", {"keys_max": 7})
+            ok(node, "DELETE", "/keyspaces/deleted")
+
+        restore = ["backup", "restore", "--from", folder, ALL, "--data-dir"]
+        new = Cluster(2)
+        equal(names_in(node, *restore, new[0].data_dir, "--until", before), ["again", "default", "deleted"])
+        client(node, *restore, new[0].data_dir, "--force")
+        client(node, *restore, new[1].data_dir, "--if-new")
+        with new:
+            await_healthy(new[0])
+            equal({name: one.get("keys_max") for name, one in listed(new[0]).items()}, {"default": None, "again": 7})
+            equal(client(new[0], "--keyspace=again", "get", "k"), "new\n")
+            equal(list(new.dir.glob("*/restores/*")), [])
+
+        with Agent(old, folder, ALL) as agent:
+            agent.wait_log("stored a base", 2)
+        for command in ["list"], ["prune", "--keep=last=1"], ["verify", "--restore"]:
+            equal(names_in(node, "backup", *command, "--from", folder, ALL), ["again", "default"])
+        for command in ["verify"], ["export"], ["restore", "--data-dir", old.dir / "typo"]:
+            done = run_client(node, "backup", *command, "--from", folder, "--keyspace=typo")
+            assert "may be of 'default'" in done.stderr, done
+        [manifest] = folder.glob("*/*.manifest")
+        manifest.write_text(manifest.read_text().replace("again", "agian"))
+        assert "the list of keyspaces is damaged" in client(node, *restore, old.dir / "unused", code=5)
+
+
+def test_each_keyspace_must_grant_access():
+    def failing():
+        with urllib.request.urlopen(f"http://{address}/metrics") as response:
+            return [line.split('"')[1] for line in response.read().decode().splitlines()
+                    if line.startswith("kvstore_backup_failing") and line.endswith(" 1")]
+
+    with Cluster(1, settings={"auth.hash_cost": 1}) as cluster:
+        node, file, folder = cluster[0], cluster.dir / "snapshot", cluster.dir / "backup"
+        create(node, "open")
+        turn_auth_on(cluster)
+        create(node, "private")
+        login = ["--user=root", "--password-file", secret_file(cluster.dir / "root", "secret")]
+        token = client(node, *login, "--keyspace=private", "key", "create", "root")
+        ok(node, "PUT", "/keyspaces/private/auth/users/root", {"password": "another"})
+        secret_file(cluster.dir / "open.token", "")
+        flags, address = [ALL, *login, "--token-dir", cluster.dir], f"127.0.0.1:{free_port()}"
+        assert "keyspace 'private'" in client(node, "snapshot", "save", file, *flags, code=6)
+        equal(list(cluster.dir.glob("snapshot*")), [])
+        client(node, "backup", "run", "--to", folder, ALL, code=6)
+
+        with Agent(cluster, folder, *flags, "--metrics", address, "--timeout", "2s") as agent:
+            agent.wait_log("stored a base", 2)
+            agent.wait_log("keyspace 'private': cannot")
+            equal(failing(), ["private"])
+            agent.process.terminate()
+            assert agent.wait_exit() != 0 and "backup run: keyspace 'private'" in agent.log()
+        restore = ["restore", "--data-dir", cluster.dir / "new"]
+        for command in ["list"], ["verify"], restore:
+            assert "keyspace 'private'" in client(node, "backup", *command, "--from", folder, ALL, code=5)
+        equal(names_in(node, "backup", *restore, "--from", folder, ALL, "--skip-keyspace=private"), ["default", "open"])
+
+        secret_file(cluster.dir / "private.token", "wrong")
+        with Agent(cluster, folder, *flags, "--metrics", address, "--timeout", "2s") as agent:
+            agent.wait_log("keyspace 'private': cannot back it up")
+            secret_file(cluster.dir / "private.token", token)
+            agent.wait_until("access", lambda: not failing())
+        equal(names_in(node, "snapshot", "save", file, *flags), ["default", "open", "private"])
+
+
+def test_an_incomplete_restore_never_looks_healthy():
+    with Cluster(1) as old:
+        node, file = old[0], old.dir / "snapshot"
+        for name in "a", "b":
+            create(node, name)
+            ok(node, "PUT", f"/keyspaces/{name}/kv/k", "value of " + name)
+        client(node, "snapshot", "save", file, ALL)
+        whole, new = file.read_bytes(), Cluster(1)
+        restore = ["snapshot", "restore", file, "--data-dir", new[0].data_dir]
+        for damaged in whole[:8], whole[:-1], whole[:50] + whole[51:], whole.replace(b"value of b", b"value of c"):
+            file.write_bytes(damaged)
+            client(node, "snapshot", "status", file, code=5)
+            client(node, *restore, code=5)
+        assert "did not finish" in refused_start(new[0])
+
+        subprocess.run([CLIENT, "snapshot", "restore", "-", "--data-dir", new[0].data_dir],
+                       input=zlib.compress(whole, wbits=31), capture_output=True, check=True)
+        (new[0].data_dir / "restores/b/restore.snapshot").write_bytes(b"damaged")
+        with new:
+            node = new[0]
+            node.kill()
+            node.restart()
+            wait_for("the failure", lambda: listed(node)["b"]["replicas"][0]["state"] == "lost")
+            equal(listed(node)["b"]["status"], "unavailable")
+            equal(client(node, "--keyspace=a", "get", "k"), "value of a\n")
+
+            file.write_bytes(whole)
+            ok(node, "DELETE", "/keyspaces/b")
+            shutil.rmtree(node.data_dir / "restores/b")
+            assert "name one with --keyspace" in client(node, *restore, "--as-keyspace=b", code=5)
+            client(node, *restore, "--keyspace=b", "--as-keyspace=b")
+            create(node, "b", restore_on=node.name)
+            equal(client(node, "--keyspace=b", "get", "k"), "value of b\n")
