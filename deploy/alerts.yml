@@ -242,6 +242,14 @@ groups:
           summary: "the backup {{ $labels.name }} has had no base snapshot for two intervals"
           action: "The log of the agent on {{ $labels.instance }} gives the reason. The destination and its TMPDIR each need space for a whole snapshot."
           runbook: docs/operations.md#kvstorebackupbaseold
+      - alert: KvstoreBackupFailing
+        expr: avg_over_time(kvstore_backup_failing[5m]) > 0.5
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "the backup {{ $labels.name }} lacks {{ with $labels.keyspace }}the keyspace {{ . }}{{ else }}the current list of keyspaces{{ end }}"
+          action: "The log of the agent on {{ $labels.instance }} gives the reason. Each keyspace must have a leader, and accept the agent's credential."
+          runbook: docs/operations.md#kvstorebackupfailing
       - alert: KvstoreBackupGap
         expr: kvstore_backup_gaps_total > 0 unless kvstore_backup_gaps_total == kvstore_backup_gaps_total offset 1h
         labels: {severity: warning}

@@ -185,6 +185,8 @@ tests:
       - {series: 'kvstore_backup_base_interval_seconds{name="stuck",instance="c"}', values: '600x90'}
       - {series: 'kvstore_backup_gaps_total{name="good",instance="a"}', values: '1x90'}
       - {series: 'kvstore_backup_gaps_total{name="stuck",instance="c"}', values: '0x60 1x30'}
+      - {series: 'kvstore_backup_failing{name="good",instance="a"}', values: '0x78 1 0x10'}
+      - {series: 'kvstore_backup_failing{name="stuck",instance="c"}', values: '0x60 1x30'}
       - {series: 'kvstore_state_revision{instance="long"}', values: '10000+100x90'}
       - {series: 'kvstore_state_revision{instance="short"}', values: '10000+100x90'}
       - {series: 'kvstore_state_compacted_revision{instance="long"}', values: '4000+100x90'}
@@ -196,5 +198,6 @@ tests:
           - {labels: '{alertname="KvstoreBackupAgentDown",name="lost"}', value: 1}
           - {labels: '{alertname="KvstoreBackupChangesOld",name="stuck",instance="c"}', value: 1}
           - {labels: '{alertname="KvstoreBackupBaseOld",name="stuck",instance="c"}', value: 1}
+          - {labels: '{alertname="KvstoreBackupFailing",name="stuck",instance="c"}', value: 1}
           - {labels: '{alertname="KvstoreBackupGap",name="stuck",instance="c"}', value: 1}
           - {labels: '{alertname="KvstoreBackupHistoryShort",instance="short"}', value: 1}
