@@ -85,6 +85,13 @@ Result<bool> is_encrypted(Destination& destination, const Catalog& catalog) {
   return base && !*base ? is_encrypted(destination, catalog, catalog.changes) : base;
 }
 
+std::string missing_key_text(const std::string& destination, const std::string& cluster) {
+  return fmt::format(
+      "the backups in {}/{} are encrypted: pass --key-file, or use another "
+      "destination for backups without encryption",
+      destination, cluster);
+}
+
 // An agent skips its checks for a new backup, so a false "not found" must not make one look new.
 Result<Catalog> read_catalog(Destination& destination, const std::string& cluster) {
   const Result<Contents> contents = read_contents(destination);
@@ -136,6 +143,7 @@ class Agent {
   Failure tick_on_primary(const client::TxnResult& current);
   Failure tick_on_standby(const client::TxnResult& current, const kv::MirrorStatus& role);
   Failure follow_new_cluster(const client::Error& error);
+  Failure check_destination(const HolderStatus& holder, const std::string& cluster);
   void stand_by(const client::Item& holder);
   // `mod_revision` is that of the status key, or 0 if it does not exist.
   client::Result<client::PutResult> write_status(const std::string& cluster, uint64_t mod_revision);
@@ -156,6 +164,7 @@ class Agent {
   bool has_feed_ = false;
   uint64_t lease_ = 0;
   uint64_t holder_lease_ = 0;     // of the agent for which this one stands by
+  uint64_t holder_base_ms_ = 0;   // its last base that was found in the destination
   uint64_t status_revision_ = 0;  // of this agent's last write
   bool has_started_ = false;      // it has been active or a standby
   size_t start_attempts_ = 0;
@@ -216,6 +225,7 @@ Failure Agent::tick_on_primary(const client::TxnResult& current) {
     // The other agent may fail too, and the waiting changes may no longer be in the history.
     if (!holder.is_restored_into(current.info.cluster) &&
         (!is_stalled || holder.base_time_ms > base_before_stall_ms_)) {
+      if (Failure failure = check_destination(holder, current.info.cluster)) return failure;
       stand_by(items.front());
       return std::nullopt;
     }
@@ -252,6 +262,22 @@ Failure Agent::follow_new_cluster(const client::Error& error) {
   auto client = create_pinned(options_.client);
   if (!client) return client.error();
   client_ = std::move(*client);
+  return std::nullopt;
+}
+
+// Looks for the holder's base, because the name of a destination depends on the host.
+Failure Agent::check_destination(const HolderStatus& holder, const std::string& cluster) {
+  if (!options_.all_keyspaces || holder.base_time_ms <= holder_base_ms_) return std::nullopt;
+  const auto contents = read_contents(*Destination::open(options_.destination).value());
+  if (!contents) return local_error(contents.status().message());
+  const std::vector<BaseFile> bases = contents->of(cluster).bases;
+  if (bases.empty() || bases.back().time_ms < holder.base_time_ms) {
+    return local_error(
+        fmt::format("another agent writes the backup '{}' from {}, and {} lacks its files: stop "
+                    "that agent, or use another --name",
+                    options_.name, holder.place, destination_));
+  }
+  holder_base_ms_ = holder.base_time_ms;
   return std::nullopt;
 }
 
@@ -343,12 +369,7 @@ Failure Agent::start_writers(const std::string& cluster) {
   const Result<bool> needs_key =
       options_.key ? false : is_encrypted(*session->destination, catalog);
   if (!needs_key) return fail_to_start(needs_key.status());
-  if (*needs_key) {
-    return local_error(
-        fmt::format("the backups in {}/{} are encrypted: pass --key-file, or use another "
-                    "destination for backups without encryption",
-                    destination_, cluster));
-  }
+  if (*needs_key) return local_error(missing_key_text(destination_, cluster));
   // The history has no revision with the time of such a file.
   std::erase_if(catalog.changes, [](const ChangeFile& file) { return file.has_only_rules(); });
   uint64_t stored = 0;
@@ -408,6 +429,12 @@ Failure Agent::finish() {
 }
 
 }  // namespace
+
+Status check_unencrypted(Destination& destination, const Catalog& catalog) {
+  const Result<bool> needs_key = is_encrypted(destination, catalog);
+  if (!needs_key) return needs_key.status();
+  return *needs_key ? invalid(missing_key_text(destination.name(), catalog.cluster)) : Status();
+}
 
 std::optional<client::Error> run_agent(const AgentOptions& options, const AgentLog& log,
                                        const AgentWait& wait) {

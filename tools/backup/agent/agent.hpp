@@ -28,12 +28,16 @@ struct AgentOptions {
   std::chrono::milliseconds base_interval{}, base_interval_min{}, changes_interval{};
   std::string token_dir = {};                       // see keyspace_options()
   std::counting_semaphore<>* base_slots = nullptr;  // limits the concurrent bases of several agents
+  bool all_keyspaces = false;                       // set by run_cluster_agent()
 };
 
 // Waits until the given time.  Returns false at once if the agent must stop.
 using AgentWait = std::function<bool(Clock::time_point until)>;
 // Gets one line at a time, which may contain any text of a server.
 using AgentLog = std::function<void(const std::string& line)>;
+
+// For an agent without a key: returns an error if the backup is encrypted, or cannot be read.
+Status check_unencrypted(Destination& destination, const Catalog& catalog);
 
 // Runs until `wait` returns false, and then stores the remaining changes.  Returns early with an
 // error that repeating cannot fix, such as a missing permission.  Other errors are logged.

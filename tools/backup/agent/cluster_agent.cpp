@@ -77,6 +77,7 @@ class ClusterAgent {
           log(line);
         }) {
     options_.base_slots = &base_slots_;
+    options_.all_keyspaces = true;
   }
 
   // Returns false if the agent cannot start, which probably means a wrong setting.
@@ -125,8 +126,10 @@ void ClusterAgent::follow(const Manifest& manifest) {
     if (worker.is_stopped() ||
         std::ranges::count(manifest, worker.cluster, &ManifestEntry::cluster) != 0)
       continue;
-    monitor_.log(fmt::format("keyspace '{}' was deleted or replaced: its files stay in {}/{}",
-                             worker.name, destination_->name(), worker.cluster));
+    const bool exists = std::ranges::count(manifest, worker.name, &ManifestEntry::name) != 0;
+    monitor_.log(fmt::format("keyspace '{}' {}: its earlier files stay in {}/{}", worker.name,
+                             exists ? "has a new cluster id" : "was deleted", destination_->name(),
+                             worker.cluster));
     worker.stop();
   }
   workers_.remove_if([](const KeyspaceWorker& worker) { return worker.has_ended(); });
@@ -147,6 +150,15 @@ std::optional<client::Error> ClusterAgent::record() {
   ManifestFile file{1, tools::unix_time_ms()};
   const client::Result<Manifest> manifest = fetch();
   if (!manifest) return manifest.error();
+  // A worker checks only its own folder, which is empty for a new keyspace or a restored cluster.
+  if (!options_.key && workers_.empty()) {
+    for (const Catalog& one : contents->clusters) {
+      if (one.manifests.empty() &&
+          std::ranges::count(*manifest, one.cluster, &ManifestEntry::cluster) == 0)
+        continue;
+      if (Status s = check_unencrypted(*destination_, one); !s.ok()) return failed(s);
+    }
+  }
   const Catalog catalog = contents->of(manifest->front().cluster);
   bool is_stored = false;
   if (!catalog.manifests.empty()) {

@@ -302,7 +302,9 @@ void Recorder::run_uploads() {
     const bool is_urgent = std::exchange(is_urgent_, false);
     if (!has_revisions() && !begin_rules_file()) continue;
     const bool is_empty = !writer_ && rule_reader_.rules().events.empty();
-    if (is_empty && !is_urgent && Clock::now() < last_file + kIdleIntervals * interval) {
+    // `verify --all-keyspaces` must be able to tell an idle keyspace from an abandoned one.
+    const auto step = session_.options.all_keyspaces ? tick_of(session_.options) : interval;
+    if (is_empty && !is_urgent && Clock::now() < last_file + kIdleIntervals * step) {
       // Only status keys have changed, so the stored files still have all data.
       if (!is_in_revision_ && !session_.is_base_required()) monitor_.changes_time_ms = time_ms_;
       continue;
