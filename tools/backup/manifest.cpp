@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <fstream>
 
 #include <kvstore/sdk/text/json.hpp>
 #include <kvstore/sdk/text/keyspace_name.hpp>
@@ -109,7 +110,8 @@ client::ClientOptions keyspace_options(client::ClientOptions options, const std:
   if (token_dir.empty()) return options;
   const std::string file = token_dir + "/" + name + ".token";
   std::error_code error;  // the client reports an unreadable file
-  const bool is_empty = std::filesystem::file_size(file, error) == 0;
+  const uintmax_t bytes = std::filesystem::file_size(file, error);
+  const bool is_empty = bytes == 0 || (!error && (std::ifstream(file) >> std::ws).eof());
   if (error == std::errc::no_such_file_or_directory) return options;
   options.token = options.user = options.password = options.password_file = "";
   options.token_file = is_empty ? "" : file;

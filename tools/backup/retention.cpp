@@ -107,8 +107,10 @@ std::vector<StoredFile> obsolete_files(const Catalog& catalog, const Retention& 
   for (const VerifiedFile& marker : catalog.verified) {
     if (&marker != verified) out.push_back({catalog.path_of(marker)});
   }
+  size_t oldest = 0;
+  while (oldest < first && !kept[oldest]) ++oldest;
   for (size_t i = 1; i < catalog.manifests.size(); ++i) {
-    if (catalog.manifests[i].time_ms < bases[first].time_ms)
+    if (catalog.manifests[i].time_ms < bases[oldest].time_ms)
       out.push_back({catalog.path_of(catalog.manifests[i - 1])});
   }
   // If an agent is still writing such a file, it only has to repeat the attempt.
