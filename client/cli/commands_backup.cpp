@@ -124,11 +124,13 @@ void print_contents(const backup::Contents& contents, Io& io) {
 }
 
 // Falls back to the backups without a name, which `default` and earlier releases leave.
+// A folder with manifests is known to be of `default`.
 Status select_keyspace(const Options& options, std::vector<backup::Catalog>* clusters, Io& io) {
   const std::string& name = options.keyspace;
   const bool is_named = std::ranges::count(*clusters, name, &backup::Catalog::keyspace) > 0;
   std::erase_if(*clusters, [&](const backup::Catalog& catalog) {
-    return catalog.keyspace != (is_named ? name : "");
+    return catalog.keyspace != (is_named ? name : "") ||
+           (name != "default" && !catalog.manifests.empty());
   });
   if (is_named || clusters->empty() || name == "default") return Status();
   const std::string unknown = "no backup here names the keyspace '" + name + "'";
@@ -353,9 +355,15 @@ Result<BackupSource> open_backup(const Options& options, Io& io) {
     return catalog.bases.empty() ? 0 : catalog.bases.back().time_ms;
   });
   const auto has_manifests = [](const backup::Catalog& one) { return !one.manifests.empty(); };
-  if (options.keyspace.empty() && std::ranges::any_of(contents->clusters, has_manifests))
-    io.err << "This is a backup of all keyspaces. To restore, verify or prune them all, pass "
-              "--all-keyspaces.\n";
+  if (options.keyspace.empty() && std::ranges::any_of(contents->clusters, has_manifests)) {
+    if (options.command != "backup export" && options.command != "backup deletions") {
+      io.err << "This is a backup of all keyspaces. To restore, verify or prune them all, pass "
+                "--all-keyspaces.\n";
+    } else if (contents->clusters.size() > 1) {
+      return invalid((*destination)->name() +
+                     " has a backup of all keyspaces: name one with --keyspace");
+    }
+  }
   if (contents->clusters.size() > 1 && options.command != "backup verify") {
     return invalid(
         fmt::format("{} has backups of {} clusters: find the id with 'backup list', and pass it "
@@ -390,6 +398,12 @@ void add_backup_commands(CLI::App& app, Options& options) {
   add_all_keyspaces(prune, options, "Prune the backup of each current keyspace");
   add_backup_keep(prune, options)->required();
   prune.add_flag("--dry-run", options.backup.dry_run, "Only print the files");
+  prune.callback([&app, &options] {
+    // Unlike count(), parse_order() ignores KVSTORE_KEYSPACE.
+    require(!options.all_keyspaces ||
+                std::ranges::count(app.parse_order(), app.get_option("--keyspace")) == 0,
+            "--keyspace cannot be used with --all-keyspaces");
+  });
   add_backup_restore_commands(group, options);
 }
 
