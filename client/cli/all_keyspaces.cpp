@@ -11,6 +11,36 @@
 namespace kvstore::cli {
 namespace {
 
+// The backup of an idle keyspace ends up to 5 minutes before the others, at the default interval.
+constexpr uint64_t kKeyspaceLagMsMax = 600'000;
+
+// Returns 0 if there is no base.
+uint64_t backup_end_ms(const backup::Catalog& catalog) {
+  const Result<backup::Chain> chain = catalog.newest_chain();
+  return chain ? chain->last_time_ms() : 0;
+}
+
+// Names the keyspaces that `listed` lacks, although they existed after its time.  The agent may
+// have been down when they were created, or a newer manifest may be lost.
+void warn_of_unlisted(backup::Destination& destination, const backup::Contents& contents,
+                      backup::Manifest listed, uint64_t time_ms, Io& io) {
+  for (const backup::Catalog& other : contents.clusters) {
+    if (other.manifests.empty() || other.cluster == listed.front().cluster) continue;
+    if (const auto foreign = backup::read_manifest(destination, other, other.manifests.back()))
+      listed.insert(listed.end(), foreign->begin(), foreign->end());
+  }
+  for (const backup::Catalog& one : contents.clusters) {
+    if (one.keyspace.empty() || backup_end_ms(one) <= time_ms ||
+        std::ranges::count(listed, one.cluster, &backup::ManifestEntry::cluster) != 0)
+      continue;
+    io.err << fmt::format(
+        "Warning: keyspace '{}' is omitted: it is not in the list of keyspaces of {}. Its backup "
+        "begins at {}; select it with --cluster {} instead of --all-keyspaces.\n",
+        one.keyspace, backup::time_text(time_ms), backup::time_text(one.bases.front().time_ms),
+        one.cluster);
+  }
+}
+
 Status skip_keyspaces(const Options& options, backup::Manifest* manifest) {
   for (const std::string& name : options.restore.skipped_keyspaces) {
     const auto has_name = [&](const backup::ManifestEntry& entry) { return entry.name == name; };
@@ -67,6 +97,14 @@ Status in_keyspace(const std::string& name, const Status& status) {
   return {status.code(), fmt::format("keyspace '{}': {}", name, status.message())};
 }
 
+Status not_restored(const std::string& name, const Status& error) {
+  if (name == "default") return in_keyspace(name, error);
+  return {
+      error.code(),
+      fmt::format("{}. To restore the others without it, pass --all-keyspaces --skip-keyspace {}",
+                  in_keyspace(name, error).message(), name)};
+}
+
 void KeyspaceReport::add(const std::string& name, const Json& fields, const std::string& line) {
   Json& added = document["keyspaces"].emplace_back(Json{{"name", name}});
   if (fields.is_object()) added.update(fields);
@@ -108,7 +146,18 @@ Result<ClusterBackup> open_cluster_backup(const Options& options, Io& io) {
   // An older manifest does not replace a damaged one, because it may list a deleted keyspace.
   Result<backup::Manifest> manifest = backup::read_manifest(**destination, *newest, *file);
   if (!manifest) return manifest.status();
+  warn_of_unlisted(**destination, *contents, *manifest, file->time_ms, io);
   return ClusterBackup{std::move(*contents), std::move(*manifest)};
+}
+
+Status check_backup_age(const ClusterBackup& found, const backup::ManifestEntry& keyspace) {
+  uint64_t newest_ms = 0;
+  for (const backup::ManifestEntry& other : found.manifest)
+    newest_ms = std::max(newest_ms, backup_end_ms(found.contents.of(other.cluster)));
+  const uint64_t end_ms = backup_end_ms(found.contents.of(keyspace.cluster));
+  if (end_ms + kKeyspaceLagMsMax >= newest_ms) return Status();
+  return invalid(fmt::format("its backup ends at {}, but another one at {}: see the agent's log",
+                             backup::time_text(end_ms), backup::time_text(newest_ms)));
 }
 
 Status for_each_backup(const Options& options, Io& io,
@@ -121,8 +170,10 @@ Status for_each_backup(const Options& options, Io& io,
     std::ostringstream out;
     Io captured{io.in, out, io.err, io.colours, io.progress, io.out_is_terminal};
     auto destination = backup::Destination::open(options.backup.destination).value();
-    const Status status =
+    Status status =
         run({std::move(destination), found->contents.of(keyspace.cluster), {}}, captured);
+    if (status.ok() && options.command == "backup verify")
+      status = check_backup_age(*found, keyspace);
     if (status.ok()) {
       report.add(keyspace.name, Json::parse(out.str(), nullptr, false), out.str());
     } else {
@@ -146,12 +197,9 @@ Status restore_all_keyspaces(const Options& options, backup::Manifest manifest, 
   if (Status s = begin_restore(dir, plan); !s.ok()) return s;
   KeyspaceReport report;
   for (const backup::ManifestEntry& keyspace : others) {
-    const Status placed = in_keyspace(
-        keyspace.name,
-        place(keyspace, dir / wire::kKeyspaceRestoresName / keyspace.name, {}, &report));
-    if (placed.ok()) continue;
-    return {placed.code(), fmt::format("{}. To omit it, pass --all-keyspaces --skip-keyspace {}",
-                                       placed.message(), keyspace.name)};
+    const Status placed =
+        place(keyspace, dir / wire::kKeyspaceRestoresName / keyspace.name, {}, &report);
+    if (!placed.ok()) return not_restored(keyspace.name, placed);
   }
   // The snapshot file of `default` comes last, and completes the restore.
   if (Status s = place(manifest.front(), dir, plan, &report); !s.ok())

@@ -15,6 +15,8 @@ CLI::Option* add_restore_of_all(CLI::App& command, Options& options);
 
 // Adds the name of the keyspace to an error.
 Status in_keyspace(const std::string& name, const Status& status);
+// Like in_keyspace(), for the error of a restore.  Mentions --skip-keyspace.
+Status not_restored(const std::string& name, const Status& error);
 
 // The result of a command, with one part for each keyspace.
 struct KeyspaceReport {
@@ -32,6 +34,10 @@ struct ClusterBackup {
 // Lists --from, and reads the manifest for --until, or the newest one.  Selects the cluster as
 // open_backup() does.
 Result<ClusterBackup> open_cluster_backup(const Options& options, Io& io);
+
+// Fails if the backup of the keyspace ends long before the newest one.  The agent may have lost
+// access to it, or have missed its deletion.
+Status check_backup_age(const ClusterBackup& found, const backup::ManifestEntry& keyspace);
 
 // Runs a command on the backup of each keyspace, and combines what it prints.  Continues after a
 // failure, and finally names the keyspaces that failed.

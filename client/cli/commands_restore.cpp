@@ -21,8 +21,6 @@ namespace {
 
 // The number of revisions that `backup deletions` shows.
 constexpr size_t kDeletionsShownMax = 20;
-// The backup of an idle keyspace ends up to 5 minutes before the others, at the default interval.
-constexpr uint64_t kKeyspaceLagMsMax = 600'000;
 
 // An opened destination and the key of its files.
 struct Backups {
@@ -116,16 +114,23 @@ Status restore_moment(const Options& options, const Backups& backups, Io& io) {
   return Status();
 }
 
-// The agent may have lost access to such a keyspace, or have missed its deletion.
-void warn_of_old_keyspaces(const ClusterBackup& found, Io& io) {
-  const Result<backup::Chain> first = found.contents.of(found.manifest[0].cluster).newest_chain();
-  for (const backup::ManifestEntry& keyspace : found.manifest) {
-    const Result<backup::Chain> chain = found.contents.of(keyspace.cluster).newest_chain();
-    if (!first || !chain || chain->last_time_ms() + kKeyspaceLagMsMax >= first->last_time_ms())
-      continue;
-    io.err << "Warning: the backup of '" << keyspace.name << "' ends at "
-           << backup::time_text(chain->last_time_ms()) << ", long before that of 'default'.\n";
+// Returns the newest moment of the backup that is not after `until_ms`.  If there is none, or if
+// files are known to be missing, it returns `until_ms`, for which the restore fails.
+uint64_t newest_moment_until(const backup::Catalog& catalog, uint64_t until_ms) {
+  const auto next = std::ranges::find_if(catalog.bases,
+                                         [&](const auto& base) { return base.time_ms > until_ms; });
+  if (next == catalog.bases.begin() || catalog.chain_to_time(until_ms)) return until_ms;
+  const backup::Chain chain = catalog.chain_of(*std::prev(next));
+  // Pruning leaves neither changes without a base, nor a marker without its changes.
+  for (const backup::ChangeFile& file : catalog.changes) {
+    const bool has_base = next != catalog.bases.end() && file.last >= next->revision;
+    if (file.last > chain.last_revision() && (!has_base || file.time_ms <= until_ms))
+      return until_ms;
   }
+  for (const backup::VerifiedFile& marker : catalog.verified) {
+    if (marker.base_time_ms <= until_ms && marker.last > chain.last_revision()) return until_ms;
+  }
+  return std::min(until_ms, chain.last_time_ms());
 }
 
 Status restore_whole_backup(const Options& options, Io& io) {
@@ -136,17 +141,28 @@ Status restore_whole_backup(const Options& options, Io& io) {
   Backups backups{{backup::Destination::open(options.backup.destination).value(), {}, {}}, *key};
   const Result<uint64_t> revision = first_new_revision(options, backups.source);
   if (!revision) return revision.status();
-  if (!options.restore.until_ms) warn_of_old_keyspaces(*found, io);
+  const std::optional<uint64_t>& until_ms = options.restore.until_ms;
   const auto place = [&](const backup::ManifestEntry& keyspace, const std::filesystem::path& dir,
                          RestorePlan plan, KeyspaceReport* report) -> Status {
     backups.source.catalog = found->contents.of(keyspace.cluster);
-    restore::MomentReader reader = backups.reader(options);
+    restore::Moment moment;
+    if (until_ms) moment.time_ms = newest_moment_until(backups.source.catalog, *until_ms);
+    restore::MomentReader reader(backups.source.destination.get(), backups.source.catalog, *key,
+                                 moment);
     plan.revision = *revision;
     plan.if_new = options.restore.if_new;
-    plan.is_chosen = options.restore.until_ms.has_value();
+    plan.is_chosen = until_ms.has_value();
     const auto keys = place_moment(&reader, *key, dir, std::move(plan), io);
     if (!keys) return keys.status();
     warn_of_skipped(reader, io);
+    if (moment.time_ms != until_ms) {
+      io.err << fmt::format(
+          "Warning: keyspace '{}' is restored as of {}. The backup cannot confirm that it was "
+          "unchanged until {}.\n",
+          keyspace.name, backup::time_text(*moment.time_ms), backup::time_text(*until_ms));
+    }
+    if (Status s = until_ms ? Status() : check_backup_age(*found, keyspace); !s.ok())
+      io.err << "Warning: " << in_keyspace(keyspace.name, s).message() << ".\n";
     if (!reader.has_all_rules()) {
       io.err << "Warning: the backup of '" << keyspace.name
              << "' may lack changes of users, roles, service keys and quotas after "

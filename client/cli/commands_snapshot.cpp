@@ -1,4 +1,5 @@
 // snapshot save, status, restore, convert.
+#include <algorithm>
 #include <filesystem>
 #include <optional>
 
@@ -50,9 +51,9 @@ Json document_of(const SnapshotFileReader& reader) {
           {"members", std::move(members)}};
 }
 
-std::string summary_of(const SnapshotFileReader& reader, const Io& io) {
+std::string summary_of(const SnapshotFileReader& reader, bool has_singular = true) {
   return "revision " + std::to_string(reader.header()->revision) + ", " +
-         count_text(reader.keys(), "key", io.out_is_terminal) + ", " + format_bytes(reader.bytes());
+         count_text(reader.keys(), "key", has_singular) + ", " + format_bytes(reader.bytes());
 }
 
 // Verifies a snapshot download while writing it to a file or stream.  With a key, it encrypts the
@@ -190,7 +191,7 @@ int save_all_keyspaces(const Options& options, const seal::KeyPtr& key, Download
     const SnapshotFileReader& reader = download->reader();
     keyspace.bytes = *bytes;
     keyspace.fingerprint = reader.fingerprint();
-    report.add(keyspace.name, document_of(reader), summary_of(reader, io) + '\n');
+    report.add(keyspace.name, document_of(reader), summary_of(reader) + '\n');
   }
   Status status = download->output(cluster_snapshot_trailer(*manifest, key));
   if (status.ok()) status = download->finish(options.force);
@@ -218,7 +219,15 @@ int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
   if (!to_file) return kExitDone;
   Json document = document_of(download.reader());
   document["server"] = download.server();
-  return print_result(options, io, document, "OK " + summary_of(download.reader(), io) + '\n');
+  return print_result(options, io, document,
+                      "OK " + summary_of(download.reader(), io.out_is_terminal) + '\n');
+}
+
+Status read_keyspace_part(SnapshotInput* source, const std::string& name, const seal::KeyPtr& key,
+                          Progress* progress, SnapshotFileReader* reader) {
+  Status status = source->select(name);
+  if (status.ok()) status = source->read(key, progress, reader);
+  return status.ok() ? reader->check_feature_level() : status;
 }
 
 Status show_all_keyspaces(const Options& options, SnapshotInput* source, const seal::KeyPtr& key,
@@ -227,14 +236,12 @@ Status show_all_keyspaces(const Options& options, SnapshotInput* source, const s
   for (const backup::ManifestEntry& keyspace : source->manifest()) {
     SnapshotFileReader reader;
     Progress progress(io, "snapshot status");
-    Status status = source->select(keyspace.name);
-    if (status.ok()) status = source->read(key, &progress, &reader);
-    if (status.ok()) status = reader.check_feature_level();
+    const Status status = read_keyspace_part(source, keyspace.name, key, &progress, &reader);
     if (!status.ok()) return in_keyspace(keyspace.name, status);
     Json document = document_of(reader);
     document["settings"] = Json::parse(keyspace.settings);
     report.add(keyspace.name, document,
-               summary_of(reader, io) + ", taken " + time_text(reader.header()->created_ms) + '\n');
+               summary_of(reader) + ", taken " + time_text(reader.header()->created_ms) + '\n');
   }
   print_result(options, io, report.document, report.text);
   return Status();
@@ -302,6 +309,15 @@ Result<uint64_t> place_snapshot(const Options& options, SnapshotInput* source,
 
 Status restore_whole_snapshot(const Options& options, SnapshotInput* source,
                               const seal::KeyPtr& key, Io& io) {
+  // A damaged file must not destroy the earlier restore that --force replaces.
+  for (const backup::ManifestEntry& keyspace : source->manifest()) {
+    if (!options.force || std::ranges::count(options.restore.skipped_keyspaces, keyspace.name) != 0)
+      continue;
+    SnapshotFileReader reader;
+    Progress progress(io, "snapshot restore");
+    const Status status = read_keyspace_part(source, keyspace.name, key, &progress, &reader);
+    if (!status.ok()) return not_restored(keyspace.name, status);
+  }
   const auto place = [&](const backup::ManifestEntry& keyspace, const fs::path& dir,
                          RestorePlan plan, KeyspaceReport* report) -> Status {
     if (Status s = source->select(keyspace.name); !s.ok()) return s;
@@ -310,7 +326,7 @@ Status restore_whole_snapshot(const Options& options, SnapshotInput* source,
     if (!revision) return revision.status();
     Json document = document_of(reader);
     document["new_revision"] = *revision;
-    report->add(keyspace.name, document, summary_of(reader, io) + '\n');
+    report->add(keyspace.name, document, summary_of(reader) + '\n');
     return Status();
   };
   return restore_all_keyspaces(options, source->manifest(), io, place);
@@ -338,7 +354,7 @@ Status run_snapshot_restore(const Options& options, Io& io) {
     document["new_revision"] = *revision;
     print_json(document, io.out);
   } else {
-    io.out << "OK " << summary_of(reader, io) << " in " << escape(path) << '\n'
+    io.out << "OK " << summary_of(reader, io.out_is_terminal) << " in " << escape(path) << '\n'
            << next_step(options, *revision, kStartAfterRestore)
            << "Then take a new backup: restoring this one again needs a larger --revision-gap.\n";
     if (*key) io.out << "The copy is encrypted: set encryption.restore_key to its key.\n";
