@@ -37,6 +37,10 @@ def secret_file(path, text):
     return path
 
 
+def now():
+    return datetime.now(UTC).isoformat(timespec="milliseconds")
+
+
 def names_in(node, *command):
     return sorted(one["name"] for one in json.loads(client(node, "--format=json", *command))["keyspaces"])
 
@@ -95,7 +99,7 @@ def test_the_agent_follows_the_catalog():
             ok(node, "PUT", f"/keyspaces/{name}/kv/k", "old")
         with Agent(old, folder, ALL) as agent:
             agent.wait_log("stored a base", 3)
-            before = datetime.now(UTC).isoformat(timespec="milliseconds")
+            before = now()
             for name in "deleted", "again":
                 ok(node, "PUT", f"/keyspaces/{name}/kv/k", "later")
                 files = folder / listed(node)[name]["cluster_id"]
@@ -122,11 +126,75 @@ def test_the_agent_follows_the_catalog():
         for command in ["list"], ["prune", "--keep=last=1"], ["verify", "--restore"]:
             equal(names_in(node, "backup", *command, "--from", folder, ALL), ["again", "default"])
         for command in ["verify"], ["export"], ["restore", "--data-dir", old.dir / "typo"]:
-            done = run_client(node, "backup", *command, "--from", folder, "--keyspace=typo")
-            assert "may be of 'default'" in done.stderr, done
+            assert "keyspace 'typo'" in client(node, "backup", *command, "--from", folder, "--keyspace=typo", code=5)
+        assert "name one with --keyspace" in client(node, "backup", "export", "--from", folder, code=5)
+        client(node, "backup", "prune", "--keep=last=1", "--from", folder, ALL, "--keyspace=again", code=2)
         [manifest] = folder.glob("*/*.manifest")
         manifest.write_text(manifest.read_text().replace("again", "agian"))
         assert "the list of keyspaces is damaged" in client(node, *restore, old.dir / "unused", code=5)
+
+
+def test_the_agent_stands_by_only_for_its_destination():
+    with Cluster(1) as cluster:
+        create(cluster[0], "events")
+        with Agent(cluster, cluster.dir / "one", "--keyspace=events"):
+            wait_for("a base", lambda: json.loads(cluster[0].http(
+                "GET", "/api/v1/keyspaces/events/kv/_kvstore/backup/default?raw")[1]).get("base_time_ms"))
+            with Agent(cluster, f"{cluster.dir}/./one", ALL) as spare:
+                spare.wait_log("keyspace 'events': standing by")
+            with Agent(cluster, cluster.dir / "out", ALL) as agent:
+                agent.wait_log("another --name")
+                agent.process.terminate()
+                assert agent.wait_exit() != 0 and "backup run: keyspace 'events'" in agent.log()
+
+
+def test_an_encrypted_backup_gets_no_plaintext():
+    with Cluster(1) as cluster:
+        folder = cluster.dir / "backup"
+        with Agent(cluster, folder, ALL, "--key-file", new_key(cluster.dir / "key")) as agent:
+            agent.wait_log("stored a base")
+        create(cluster[0], "new")
+        files = set(folder.rglob("*"))
+        with Agent(cluster, folder, ALL) as agent:
+            assert agent.exits_before("stored") and "pass --key-file" in agent.log()
+        equal(set(folder.rglob("*")), files)
+
+
+def test_old_and_omitted_keyspaces_are_named():
+    def backup(*command, code=0):
+        return run_client(node, "backup", *command, "--from", folder, ALL, code=code).stderr
+
+    with Cluster(1) as cluster:
+        node, folder = cluster[0], cluster.dir / "backup"
+        restore = ["restore", "--force", "--data-dir", cluster.dir / "new"]
+        create(node, "idle")
+        files = folder / listed(node)["idle"]["cluster_id"]
+        with Agent(cluster, folder, ALL) as agent:
+            agent.wait_log("stored a base", 2)
+            revision = ok(node, "PUT", "/keyspaces/idle/kv/k", "1")["revision"]
+            [first] = wait_for("the change", lambda: [
+                file for file in files.glob("*.changes") if int(file.name[:12]) <= revision <= int(file.name[13:25])])
+            ok(node, "PUT", "/keyspaces/idle/kv/k", "2")
+        create(node, "late")
+        until = [*restore, "--until", now()]
+        assert "'idle' is restored as of" in backup(*until)
+        first.rename(cluster.dir / "moved")
+        assert "keyspace 'idle'" in backup(*until, code=5)
+        first.write_bytes(b"damaged")
+        assert "keyspace 'idle'" in backup(*until, code=5)
+        (cluster.dir / "moved").rename(first)
+
+        backup("verify")
+        with Agent(cluster, folder, ALL) as agent:
+            agent.wait_log("stored a base", 3)
+            agent.wait_until("the marker", lambda: list(folder.glob("*/late.keyspace")))
+        backup("prune", "--keep=last=1")
+        assert "'late' is omitted" in backup(*until)
+        assert "Warning" not in backup("list")
+        max(folder.glob("*/*.manifest")).unlink()
+        assert "'late' is omitted" in backup(*restore)
+        (files / "000001000000-22000101T000000.000Z.snapshot").touch()
+        assert "keyspace 'default': its backup ends at" in backup("verify", code=5)
 
 
 def test_each_keyspace_must_grant_access():
@@ -143,7 +211,7 @@ def test_each_keyspace_must_grant_access():
         login = ["--user=root", "--password-file", secret_file(cluster.dir / "root", "secret")]
         token = client(node, *login, "--keyspace=private", "key", "create", "root")
         ok(node, "PUT", "/keyspaces/private/auth/users/root", {"password": "another"})
-        secret_file(cluster.dir / "open.token", "")
+        secret_file(cluster.dir / "open.token", "\n")
         flags, address = [ALL, *login, "--token-dir", cluster.dir], f"127.0.0.1:{free_port()}"
         assert "keyspace 'private'" in client(node, "snapshot", "save", file, *flags, code=6)
         equal(list(cluster.dir.glob("snapshot*")), [])
@@ -174,7 +242,7 @@ def test_an_incomplete_restore_never_looks_healthy():
         for name in "a", "b":
             create(node, name)
             ok(node, "PUT", f"/keyspaces/{name}/kv/k", "value of " + name)
-        client(node, "snapshot", "save", file, ALL)
+        assert "1 key," in client(node, "snapshot", "save", file, ALL)
         whole, new = file.read_bytes(), Cluster(1)
         restore = ["snapshot", "restore", file, "--data-dir", new[0].data_dir]
         for damaged in whole[:8], whole[:-1], whole[:50] + whole[51:], whole.replace(b"value of b", b"value of c"):
@@ -185,6 +253,8 @@ def test_an_incomplete_restore_never_looks_healthy():
 
         subprocess.run([CLIENT, "snapshot", "restore", "-", "--data-dir", new[0].data_dir],
                        input=zlib.compress(whole, wbits=31), capture_output=True, check=True)
+        assert "keyspace 'b'" in client(node, *restore, "--force", code=5)
+        assert (new[0].data_dir / "restore.snapshot").exists()
         (new[0].data_dir / "restores/b/restore.snapshot").write_bytes(b"damaged")
         with new:
             node = new[0]
