@@ -398,12 +398,6 @@ void add_backup_commands(CLI::App& app, Options& options) {
   add_all_keyspaces(prune, options, "Prune the backup of each current keyspace");
   add_backup_keep(prune, options)->required();
   prune.add_flag("--dry-run", options.backup.dry_run, "Only print the files");
-  prune.callback([&app, &options] {
-    // Unlike count(), parse_order() ignores KVSTORE_KEYSPACE.
-    require(!options.all_keyspaces ||
-                std::ranges::count(app.parse_order(), app.get_option("--keyspace")) == 0,
-            "--keyspace cannot be used with --all-keyspaces");
-  });
   add_backup_restore_commands(group, options);
 }
 

@@ -142,6 +142,10 @@ Status restore_whole_backup(const Options& options, Io& io) {
   const Result<uint64_t> revision = first_new_revision(options, backups.source);
   if (!revision) return revision.status();
   const std::optional<uint64_t>& until_ms = options.restore.until_ms;
+  // After a slip in the time zone, the newest state would have the mistake that is being undone.
+  if (std::cmp_greater(until_ms.value_or(0),
+                       std::chrono::system_clock::now().time_since_epoch() / 1ms))
+    return invalid("--until is in the future: without a zone, its time is in UTC");
   const auto place = [&](const backup::ManifestEntry& keyspace, const std::filesystem::path& dir,
                          RestorePlan plan, KeyspaceReport* report) -> Status {
     backups.source.catalog = found->contents.of(keyspace.cluster);

@@ -286,6 +286,12 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
         (options.protocol == Protocol::kGrpc ? kDefaultGrpcServer : kDefaultHttpServer)};
   }
   options.command = command_of(app);
+  // Unlike count(), parse_order() ignores KVSTORE_KEYSPACE.
+  if (options.all_keyspaces &&
+      std::ranges::count(app.parse_order(), app.get_option("--keyspace")) != 0) {
+    err << kProgram << ": --keyspace cannot be used with --all-keyspaces\n";
+    return kExitUsage;
+  }
   if (options.all_keyspaces) options.keyspace.clear();  // it may come from the environment
   if (concerns_cluster(options.command) && !options.keyspace.empty())
     options.keyspace = options.protocol == Protocol::kHttp ? "default" : "";

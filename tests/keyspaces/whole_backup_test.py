@@ -178,6 +178,8 @@ def test_old_and_omitted_keyspaces_are_named():
         create(node, "late")
         until = [*restore, "--until", now()]
         assert "'idle' is restored as of" in backup(*until)
+        assert "in the future" in backup(*restore, "--until=2200-01-01T00:00:00Z", code=5)
+        backup(*restore, "--keyspace=idle", code=2)
         first.rename(cluster.dir / "moved")
         assert "keyspace 'idle'" in backup(*until, code=5)
         first.write_bytes(b"damaged")
