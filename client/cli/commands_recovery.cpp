@@ -98,7 +98,8 @@ int run_cluster_recover(const Options& options, client::Client& client, Io& io) 
   std::string text =
       fmt::format("OK the keyspace 'default' is recovered, in cluster {}\n", escape(*cluster_id));
   if (!lost.empty())
-    text += fmt::format("Next, start {} with empty data directories.\n", escape(names));
+    text += fmt::format("Next, start each lost node with an empty data directory: {}.\n",
+                        escape(names));
   text += "'cluster-status' names the command for each keyspace that still needs one.\n";
   return print_result(options, io, document, text);
 }

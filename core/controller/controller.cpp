@@ -102,7 +102,12 @@ void Controller::on_handshake(const wire::Handshake& handshake) {
 
 void Controller::on_foreign_handshake(const wire::Handshake& handshake) {
   const wire::ClusterId& own = ctx_.identity().cluster;
-  if (is_recovered_from(handshake.recoveries, own)) return recovery_.follow(handshake.cluster);
+  if (was_declared_lost(ctx_.identity(), ctx_.membership(), handshake)) return;
+  const bool is_replaced = std::ranges::any_of(handshake.members, [this](const auto& member) {
+    return member.address == ctx_.identity().raft_address && member.id != ctx_.identity().id.value;
+  });
+  if (is_recovered_from(handshake.recoveries, own) && !is_replaced)
+    return recovery_.follow(handshake.cluster);
   if (!is_recovered_from(own, handshake.cluster) &&
       !is_recovered_from(ctx_.membership().recoveries(), handshake.cluster))
     claim_.on_handshake(handshake);

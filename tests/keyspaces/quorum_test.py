@@ -112,6 +112,30 @@ def test_lost_nodes_stay_out_after_a_crash_and_a_second_recovery():
         ok(survivor, "PUT", "/kv/k", b"v")
 
 
+def test_a_rival_recovery_stays_out():
+    with Cluster(4) as cluster:
+        survivor, rival, *lost = cluster.nodes
+        wait_for("the feature level", lambda: survivor.status()["feature_level"] >= 17)
+        await_agreement(survivor, "default")
+        for node in lost:
+            node.kill()
+        survivor.stop()
+        before = shutil.copytree(survivor.data_dir, cluster.dir / "before", ignore=lambda *_: ["ballast"])
+        survivor.start()
+        await_plan(rival, *lost)
+        client(rival, "cluster", "recover", "--lost=node3,node4")
+        for node in survivor, rival:
+            node.kill()
+        shutil.rmtree(survivor.data_dir)
+        before.rename(survivor.data_dir)  # as if it had never heard of that recovery
+        survivor.start()
+        await_plan(survivor, rival, *lost)
+        client(survivor, "cluster", "recover", "--lost=node2,node3,node4")
+        rival.start()
+        wait_for("the rival to stop", lambda: b"was removed" in rival.http("GET", "/health")[1])
+        ok(survivor, "PUT", "/kv/k", b"v")
+
+
 def test_a_damaged_survivor_needs_consent_and_keeps_its_keyspaces():
     with repairing_cluster() as cluster:
         survivor, damaged, lost = cluster.nodes

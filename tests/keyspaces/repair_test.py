@@ -204,6 +204,7 @@ def test_a_copy_outvotes_nobody():
         wrong.start()
         copy.start()
         await_status(right, "may be copies")
+        await_log(wrong, "may be copies")
         equal(ok(right, "GET", "/keyspaces/events/kv/cold?raw"), VALUE)
 
 

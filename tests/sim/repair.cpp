@@ -308,8 +308,10 @@ class RepairRun final : private Probe {
     for (const char* name : {"default", "wide"}) {
       for (const auto& [i, replica] : replicas_of(name)) {
         if (faulty_.contains(replica->id()) &&
-            replica->node().integrity().problem.find("copies") != std::string::npos)
+            replica->node().integrity().problem.find("copies") != std::string::npos) {
           replica->enter_later(0, [](node::Node& n) { n.stop_for(corrupt("it is rebuilt")); });
+          lost_.insert(replica->id());
+        }
       }
     }
     const std::optional<size_t> via = cluster_.leader();

@@ -28,6 +28,14 @@ bool is_recovered_from(const std::vector<wire::ClusterId>& recoveries, const wir
       recoveries, [&old](const wire::ClusterId& id) { return is_recovered_from(id, old); });
 }
 
+bool was_declared_lost(const Identity& self, const Membership& membership,
+                       const wire::Handshake& remote) {
+  if (membership.recoveries().empty() || !membership.is_removed({remote.node})) return false;
+  // Two sides that have declared each other lost must not both stop.
+  return is_recovered_from(membership.recoveries(), remote.cluster) ||
+         std::ranges::count(remote.members, self.id.value, &wire::HandshakeMember::id) != 0;
+}
+
 bool claims_us(const Identity& self, const wire::Handshake& remote) {
   if (!self.joined() || remote.cluster == wire::ClusterId{} || remote.cluster == self.cluster) {
     return false;
@@ -90,8 +98,7 @@ Status validate_handshake(const Identity& self, const Membership& membership,
   }
   bool remote_joined = remote.cluster != wire::ClusterId{};
   // A member that was declared lost is told of its removal below, so that it stops serving.
-  const bool was_lost =
-      membership.is_removed(id) && is_recovered_from(membership.recoveries(), remote.cluster);
+  const bool was_lost = was_declared_lost(self, membership, remote);
   if (self.joined() && remote_joined && self.cluster != remote.cluster && !was_lost) {
     return {Code::kIncompatible, fmt::format("'{}' belongs to cluster {}, '{}' to cluster {}",
                                              self.name, cluster_id_text(self.cluster), remote.name,

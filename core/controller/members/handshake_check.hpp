@@ -33,6 +33,9 @@ inline bool is_recovered_from(const wire::ClusterId& cluster, const wire::Cluste
 }
 // Returns true if any of these recoveries has ended the cluster `old`.
 bool is_recovered_from(const std::vector<wire::ClusterId>& recoveries, const wire::ClusterId& old);
+// Returns true if a recovery has left `remote` behind, in the old cluster or in a rival recovery.
+bool was_declared_lost(const Identity& self, const Membership& membership,
+                       const wire::Handshake& remote);
 
 // A version that is too old refuses a handshake in wire::decode_handshake(), before it knows any
 // names. Returns such a refusal with the names and the remedy, and any other one unchanged.

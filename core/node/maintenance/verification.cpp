@@ -194,7 +194,7 @@ void Verification::end_pass() {
       result["is_outvoted"] = true;
       result["problem"] =
           fmt::format("its data differs from that of the majority at index {}", index);
-    } else if (index != 0) {
+    } else if (!disputed.empty() && intact < configuration.quorum()) {
       result["problem"] = fmt::format(
           "the data of {} differs, and {}, so nothing is repaired: compare their "
           "keys, and rebuild the wrong replicas",

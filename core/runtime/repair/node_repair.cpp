@@ -107,7 +107,8 @@ Status check_is_own_cluster(const IdentityFile& node, const wire::ClusterId& clu
   if (cluster == node.cluster || is_recovered_from(cluster, node.cluster)) return Status();
   return invalid(
       fmt::format("this node waits for its repair by cluster {}, but cluster {} has "
-                  "added it: to join that one, start with an empty data directory",
+                  "added it: to join that one, salvage any keyspace that only this node has, and "
+                  "start with an empty data directory",
                   cluster_id_text(node.cluster), cluster_id_text(cluster)));
 }
 
