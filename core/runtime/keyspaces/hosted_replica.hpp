@@ -77,12 +77,12 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
   Status failure_;  // is set before has_failed_
   std::atomic<bool> has_failed_{false};
   std::atomic<bool> serves_{false};
-  std::atomic<uint64_t> state_bytes_{0};     // on the disk
-  std::optional<NodeView> unreported_;       // [raft-thread]
-  std::optional<ReplicaProgress> progress_;  // [raft-thread] as reported
-  uint64_t next_progress_ms_ = 0;            // [raft-thread]
-  DiskUse disk_use_{0, {0, 0}};              // [disk-thread]
-  uint64_t disk_reports_ = 0;                // [disk-thread]
+  std::atomic<uint64_t> state_bytes_{UINT64_MAX};  // on the disk, once it is measured
+  std::optional<NodeView> unreported_;             // [raft-thread]
+  std::optional<ReplicaProgress> progress_;        // [raft-thread] as reported
+  uint64_t next_progress_ms_ = 0;                  // [raft-thread]
+  DiskUse disk_use_{0, {0, 0}};                    // [disk-thread]
+  uint64_t disk_reports_ = 0;                      // [disk-thread]
 
   std::vector<std::unique_ptr<Engine::Frontend>> frontends_;
   Replica replica_;
