@@ -30,6 +30,7 @@ def test_the_best_survivor_and_the_hosts_go_on():
         before = ahead.status()
         for node in *lost, host:
             node.kill()
+        wait_for("the leader to step down", lambda: ahead.status()["node"]["role"] != "leader")
         behind.start()
         wait_for("the refusal", lambda: "keyspaces: node5" in client(
             behind, "cluster", "recover", "--lost=node3,node4", code=5))
