@@ -26,6 +26,11 @@ int end_dry_run(const Options& options, Io& io, const std::string& plan) {
   return print_result(options, io, document, "Dry run: nothing was changed.\n");
 }
 
+void print_keyspace_names(const char* title, const std::vector<std::string>& names, Io& io) {
+  if (!names.empty())
+    io.out << escape(fmt::format("{}: {}", title, fmt::join(names, ", "))) << '\n';
+}
+
 void print_survivors(const std::vector<client::Recovery::Survivor>& survivors, Io& io) {
   Table table({"SURVIVOR", "TERM", "INDEX"});
   const auto known = [](uint64_t number) { return number == 0 ? "-" : std::to_string(number); };
@@ -42,11 +47,7 @@ void print_cluster_recovery(const client::ClusterRecovery& plan, const std::stri
       "The cluster gets a new id: restart its clients, and run 'mirror rejoin' for standbys.\n",
       escape(plan.from),
       lost.empty() ? "" : " The old disks of " + escape(lost) + " can never rejoin.");
-  if (!plan.without_quorum.empty()) {
-    io.out << escape(fmt::format("Keyspaces that also have no quorum: {}",
-                                 fmt::join(plan.without_quorum, ", ")))
-           << '\n';
-  }
+  print_keyspace_names("Keyspaces that also have no quorum", plan.without_quorum, io);
   io.out.flush();
 }
 
@@ -176,19 +177,15 @@ void print_rebuild(const std::string& node, client::Rebuild plan, const client::
   std::erase_if(plan.keyspaces, [&](const std::string& name) {
     return std::ranges::count(plan.without_quorum, name) != 0;
   });
-  const auto print = [&](const char* title, const std::vector<std::string>& names) {
-    if (!names.empty())
-      io.out << escape(fmt::format("{}: {}", title, fmt::join(names, ", "))) << '\n';
-  };
   io.out << escape(plan.replaces ? fmt::format("Plan: replace the {} {} with the empty node at {}. "
                                                "Its old disk can never rejoin.",
                                                plan.role, node, plan.address)
                                  : fmt::format("Plan: keep the {} {}, which works or is joining.",
                                                plan.role, node))
          << '\n';
-  print("Keyspaces with a replica to build again", plan.keyspaces);
-  print("Keyspaces left without a quorum, which can lose some or all of their data",
-        plan.without_quorum);
+  print_keyspace_names("Keyspaces with a replica to build again", plan.keyspaces, io);
+  print_keyspace_names("Keyspaces left without a quorum, which can lose some or all of their data",
+                       plan.without_quorum, io);
   io.out.flush();
 }
 

@@ -7,6 +7,7 @@
 #include "all_keyspaces.hpp"
 #include "command.hpp"
 #include "commands_backup.hpp"
+#include "common/process.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
 #include "export_lines.hpp"
@@ -143,8 +144,7 @@ Status restore_whole_backup(const Options& options, Io& io) {
   if (!revision) return revision.status();
   const std::optional<uint64_t>& until_ms = options.restore.until_ms;
   // After a slip in the time zone, the newest state would have the mistake that is being undone.
-  if (std::cmp_greater(until_ms.value_or(0),
-                       std::chrono::system_clock::now().time_since_epoch() / 1ms))
+  if (until_ms.value_or(0) > tools::unix_time_ms())
     return invalid("--until is in the future: without a zone, its time is in UTC");
   const auto place = [&](const backup::ManifestEntry& keyspace, const std::filesystem::path& dir,
                          RestorePlan plan, KeyspaceReport* report) -> Status {
