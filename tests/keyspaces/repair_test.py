@@ -191,7 +191,7 @@ def test_data_that_differs():
         equal(list(cluster.dir.glob("*/replicas/*/DAMAGED")), [])
 
 
-def test_a_copy_outvotes_nobody():
+def test_a_copy_outvotes_no_replica():
     with repairing_cluster(engine="sqlite") as cluster:
         wrong, copy, right = cluster.nodes
         create(wrong, "events")

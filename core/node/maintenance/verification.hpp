@@ -5,7 +5,7 @@
 // checksums, and a member that finds damage stops without this class.
 //
 // A snapshot copies the faults of its source.  So a member that may have installed one outvotes
-// nobody until it has taken part in a pass in which all voters agreed.
+// no other until it has taken part in a pass in which all voters agreed.
 #pragma once
 
 #include <cstdint>

@@ -37,7 +37,7 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
  public:
   using ReplicaPtr = std::shared_ptr<HostedReplica>;
 
-  // What it needs of the node as a whole.  [any-thread]
+  // Callbacks into the node as a whole.  [any-thread]
   struct NodeCalls {
     std::function<Status()> mark_has_hosted;  // durably sets IdentityFile::has_hosted
     FatalFn fatal;
