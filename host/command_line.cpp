@@ -56,8 +56,13 @@ constexpr Flag kFlags[] = {
      "Plugin directory (default ../lib/kvstore/plugins, relative to the executable)"},
     {"--salvage", "KVSTORE_SALVAGE", nullptr, "FILE",
      "Save the keyspace default of this stopped node, with all writes in its log, then exit"},
+    {"--salvage-keyspace", "KVSTORE_SALVAGE_KEYSPACE", nullptr, "NAME",
+     "With --salvage: save this keyspace instead"},
 };
 
+constexpr Flag kWithoutJournal = {
+    "--salvage-without-journal", "KVSTORE_SALVAGE_WITHOUT_JOURNAL", nullptr, nullptr,
+    "With --salvage-keyspace: ignore a damaged journal, which can lose the newest writes"};
 constexpr Flag kBootstrap = {
     "--bootstrap", "KVSTORE_BOOTSTRAP", "bootstrap", nullptr,
     "Create a new single-node cluster. If kvstore-client restored a snapshot or a backup into the "
@@ -77,8 +82,8 @@ constexpr Flag kPrintConfig = {"--print-config", "KVSTORE_PRINT_CONFIG", nullptr
                                "Print the effective configuration, then exit"};
 constexpr Flag kListPlugins = {"--list-plugins", "KVSTORE_LIST_PLUGINS", nullptr, nullptr,
                                "List the plugins in the plugin directory, then exit"};
-constexpr Flag kSwitches[] = {kBootstrap,   kHoldLevel,   kWatchConfig, kDetailedExit,
-                              kCheckConfig, kPrintConfig, kListPlugins};
+constexpr Flag kSwitches[] = {kWithoutJournal, kBootstrap,   kHoldLevel,   kWatchConfig,
+                              kDetailedExit,   kCheckConfig, kPrintConfig, kListPlugins};
 
 enum class Origin { kEnvironment, kFlag };
 
@@ -278,6 +283,20 @@ Result<Action> chosen_action(const Settings& settings) {
   return settings.find(flag("--salvage")) ? Action::kSalvage : Action::kRun;
 }
 
+Status read_salvage_flags(const Settings& settings, SalvageRequest* out) {
+  const Result<bool> skips_journal = is_on(settings, kWithoutJournal);
+  if (!skips_journal) return skips_journal.status();
+  out->skips_journal = *skips_journal;
+  const auto keyspace = settings.find(flag("--salvage-keyspace"));
+  if (!keyspace)
+    return *skips_journal ? invalid("--salvage-without-journal needs --salvage-keyspace")
+                          : Status();
+  if (keyspace->value.empty() || !settings.find(flag("--salvage")))
+    return invalid("--salvage-keyspace needs a name, and --salvage FILE");
+  if (keyspace->value != "default") out->keyspace = keyspace->value;
+  return Status();
+}
+
 // Reads the flags that are not keys of the configuration.
 Status read_process_flags(const Settings& settings, CommandLine* out) {
   const Result<bool> watches = is_on(settings, kWatchConfig),
@@ -291,7 +310,8 @@ Status read_process_flags(const Settings& settings, CommandLine* out) {
     if (resolved) *path = *resolved;
     return resolved.status();
   };
-  if (out->action == Action::kSalvage) return read_path("--salvage", &out->salvage_file);
+  if (Status s = read_salvage_flags(settings, &out->salvage); !s.ok()) return s;
+  if (out->action == Action::kSalvage) return read_path("--salvage", &out->salvage.file);
   if (!*watches) return Status();
   std::error_code ignored;
   if (read_path("--config", &out->watched_file).ok() &&

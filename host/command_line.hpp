@@ -20,6 +20,12 @@ enum class Action {
   kExit  // print `output` (help or version) and exit
 };
 
+struct SalvageRequest {
+  std::string file;
+  std::string keyspace;  // empty: `default`
+  bool skips_journal = false;
+};
+
 struct CommandLine {
   Action action = Action::kRun;
   Config config;       // for kListPlugins only plugin_dir and log_level need be meaningful
@@ -29,7 +35,7 @@ struct CommandLine {
   std::vector<std::string> flag_keys{};  // the dotted paths of --set
   std::string watched_file{};            // the configuration file, with --watch-config
   std::string config_text{};             // its content when it was parsed
-  std::string salvage_file{};            // for kSalvage
+  SalvageRequest salvage{};              // for kSalvage
   bool has_detailed_exit_code = false;
 };
 

@@ -109,6 +109,8 @@ struct ProcessOptions : ReplicaOptions {
   bool keeps_etcd_out = false;    // see data_dir/etcd_folder.hpp
   bool sets_etcd_data_aside = false;
   bool repairs = false;  // see repair/README.md
+  std::string
+      salvaged_keyspace;  // if set, a salvage starts no replica; see Server::read_snapshot()
   uint64_t lane_queue_bytes_max = 64 << 20;
   uint64_t drain_ms = 2'500;  // Server::stop(): leadership transfer and open requests
   ClusterOptions cluster;

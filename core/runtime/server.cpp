@@ -48,6 +48,7 @@ Status Server::Impl::start_parts() {
   if (!requested) return requested.status();
   salvages = *requested;
   if (Status s = resume_repair(); !s.ok()) return s;
+  if (!options.salvaged_keyspace.empty()) return open_for_keyspace_salvage();
   if (Status s = check_not_damaged(options.data_dir, salvages); !s.ok()) return s;
   if (Status s = load_identity(); !s.ok()) return s;
   if (Status s = salvages ? prepare_salvage() : Status(); !s.ok()) return s;
@@ -107,6 +108,20 @@ Status Server::Impl::prepare_salvage() {
   options.log = std::exchange(options.old_log, {}).value_or(options.log);
   options.state = std::exchange(options.old_state, {}).value_or(options.state);
   return Status();
+}
+
+// The replica of `default` stays closed, so its damage does not matter.
+Status Server::Impl::open_for_keyspace_salvage() {
+  Status status = load_identity();
+  if (status.ok()) status = prepare_salvage();
+  if (status.ok()) status = convert_storage();
+  if (status.ok()) status = hosted.claim(options, file, salvages);
+  if (status.ok()) status = keys.update(std::exchange(options.master_keys, {}));
+  if (!status.ok()) return status;
+  status = hosted.open();
+  if (status.code() != Code::kCorrupt) return status;
+  return corrupt(status.message() +
+                 "; --salvage-without-journal can lose the newest writes, but saves the rest");
 }
 
 Status Server::Impl::load_identity() {
@@ -402,6 +417,8 @@ void Server::set_policies(const HistoryLimits& history, const MembershipPolicy& 
 
 Status Server::read_snapshot(const std::function<Status(std::string_view)>& sink) {
   if (impl_->failed) return {impl_->damaged ? Code::kCorrupt : Code::kIo, "the node has failed"};
+  if (const std::string& name = options_.salvaged_keyspace; !name.empty())
+    return impl_->hosted.salvage(name, impl_->identity, sink);
   if (impl_->replica.engine()->is_host_only())
     return invalid("this node is host-only, and has no replica of the keyspace 'default'");
   const auto view = impl_->replica.engine()->parts().state->open_view();

@@ -36,7 +36,8 @@ class Server {
   void set_policies(const HistoryLimits& history, const MembershipPolicy& membership);
   // Runs a verb on the raft thread, without an access check. Call it after start() has succeeded.
   void control(ControlPtr control);
-  // Delivers a snapshot file of `default` in pieces, under the same conditions.
+  // Delivers a snapshot file of `default`, or of `salvaged_keyspace`, in pieces, under the same
+  // conditions.
   Status read_snapshot(const std::function<Status(std::string_view)>& sink);
   // Returns a static string that names the current step of stop(). Thread-safe.
   const char* stop_step() const noexcept;

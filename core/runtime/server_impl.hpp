@@ -28,6 +28,7 @@ struct Server::Impl {
 
   Status load_identity();
   Status prepare_salvage();
+  Status open_for_keyspace_salvage();
   Status open_transport();
   Status open_apis();
   Status convert_storage();

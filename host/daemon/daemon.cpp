@@ -398,9 +398,9 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
   warn_about_variables(environ, &config);
   for (const std::string& warning : config.warnings) KVS_LOG(kWarn, "config", "{}", warning);
   if (line.action == Action::kSalvage) {
-    status = salvage(std::move(*options), line.salvage_file);
+    status = salvage(std::move(*options), line.salvage);
     if (!status.ok()) return report_error(status.message(), exit_code_of(status, line));
-    print_result("saved " + line.salvage_file);
+    print_result("saved " + line.salvage.file);
     return 0;
   }
   if (!opens_data) {

@@ -3,11 +3,15 @@
 #include <filesystem>
 #include <fstream>
 #include <optional>
+#include <set>
 
 #include <boost/algorithm/string/replace.hpp>
 #include <fcntl.h>
+#include <sys/file.h>
 #include <unistd.h>
 
+#include "base/log.hpp"
+#include "runtime/data_dir/ballast.hpp"
 #include "runtime/data_dir/damage_mark.hpp"
 #include "runtime/data_dir/durable_file.hpp"
 #include "runtime/data_dir/identity_file.hpp"
@@ -20,7 +24,8 @@ namespace {
 namespace fs = std::filesystem;
 namespace runtime = node::runtime;
 
-Status check_source(const std::string& data_dir, const fs::path& file) {
+Status check_source(const std::string& data_dir, const std::string& keyspace,
+                    const fs::path& file) {
   const auto identity = runtime::read_identity(data_dir);
   if (!identity) return identity.status();
   if (!*identity || (*identity)->cluster == runtime::IdentityFile().cluster)
@@ -28,7 +33,51 @@ Status check_source(const std::string& data_dir, const fs::path& file) {
   if (fs::exists(file)) return invalid(file.string() + " already exists");
   if (*fs::relative(file, data_dir).begin() != "..")
     return invalid(file.string() + " must be outside the data directory");
-  return runtime::check_not_damaged(data_dir, /*salvages=*/true);
+  return keyspace.empty() ? runtime::check_not_damaged(data_dir, /*salvages=*/true)
+                          : runtime::check_keyspace_not_damaged(data_dir, keyspace);
+}
+
+// The copy must be writable even if the original is not.
+void copy_tree(const fs::path& from, const fs::path& to) {
+  if (!fs::is_directory(from)) {
+    fs::copy_file(from, to);
+    return fs::permissions(to, fs::perms::owner_write, fs::perm_options::add);
+  }
+  fs::create_directories(to);
+  for (const fs::directory_entry& entry : fs::directory_iterator(from))
+    copy_tree(entry, to / entry.path().filename());
+}
+
+void copy_replicas(const fs::path& from, const fs::path& to, const std::string& keyspace) {
+  for (const fs::directory_entry& replica : fs::directory_iterator(from)) {
+    const std::string name = replica.path().stem();
+    if (name == keyspace) copy_tree(replica, to / replica.path().filename());
+    if (keyspace.empty())
+      KVS_LOG(kWarn, "server",
+              "the snapshot omits the keyspace {0}: save it with --salvage-keyspace {0}", name);
+  }
+}
+
+// Copies only the stores that the keyspace needs, because the others may be large or unreadable.
+Status copy_node(const fs::path& from, const fs::path& to, const SalvageRequest& request) {
+  // DataDirLock would need write access.
+  const runtime::File lock(::open((from / "LOCK").c_str(), O_RDONLY | O_CLOEXEC));
+  if (lock.fd < 0 && errno != ENOENT) return runtime::io_error("cannot read", from / "LOCK");
+  if (lock.fd >= 0 && ::flock(lock.fd, LOCK_SH | LOCK_NB) != 0)
+    return {Code::kBusy, "a node is using " + from.string() + ": stop it first"};
+  std::set<fs::path> skipped{runtime::Ballast::kFileName, "lost+found"};
+  if (!request.keyspace.empty()) skipped.insert({"log", "state"});
+  if (request.keyspace.empty() || request.skips_journal) skipped.insert("journal");
+  fs::create_directory(to);
+  for (const fs::directory_entry& entry : fs::directory_iterator(from)) {
+    const fs::path name = entry.path().filename();
+    if (name == "replicas") {
+      copy_replicas(entry, to / name, request.keyspace);
+    } else if (!skipped.contains(name)) {
+      copy_tree(entry, to / name);
+    }
+  }
+  return runtime::write_durable_file(to, "SALVAGE", "");
 }
 
 Status write_snapshot(runtime::Server* server, const seal::KeyPtr& key, const fs::path& path) {
@@ -46,13 +95,15 @@ Status write_snapshot(runtime::Server* server, const seal::KeyPtr& key, const fs
                                                  : runtime::io_error("cannot write", path);
 }
 
-Status salvage_in(const fs::path& work, runtime::ProcessOptions options, const fs::path& file) {
-  if (Status s = runtime::copy_for_salvage(options.data_dir, work / "data"); !s.ok()) return s;
+Status salvage_in(const fs::path& work, runtime::ProcessOptions options,
+                  const SalvageRequest& request) {
+  if (Status s = copy_node(options.data_dir, work / "data", request); !s.ok()) return s;
   const seal::KeyPtr key = options.master_keys.key;
   const std::string copy = work / "data", original = std::exchange(options.data_dir, copy);
   options.bind_address = "127.0.0.1:0";
   options.advertise_address.clear();
   options.apis.clear();
+  options.salvaged_keyspace = request.keyspace;
   options.node.disk_reserve_bytes = 0;
   runtime::Server server(std::move(options));
   Status status = server.start();
@@ -60,22 +111,25 @@ Status salvage_in(const fs::path& work, runtime::ProcessOptions options, const f
   server.stop();
   if (!status.ok())
     return {status.code(), boost::replace_all_copy(status.message(), copy, original)};
+  const fs::path file = fs::absolute(request.file);
   fs::rename(work / "snapshot", file);
   return runtime::make_durable_directory(file.parent_path());
 }
 
 }  // namespace
 
-Status salvage(runtime::ProcessOptions options, const std::string& file) {
+Status salvage(runtime::ProcessOptions options, const SalvageRequest& request) {
+  const std::string& file = request.file;
   std::string work;
   Status status;
   try {
-    if (Status s = check_source(options.data_dir, fs::absolute(file)); !s.ok()) return s;
+    if (Status s = check_source(options.data_dir, request.keyspace, fs::absolute(file)); !s.ok())
+      return s;
     if (!fs::create_directory(file + ".work"))
       return invalid(file +
                      ".work already exists: delete it if an interrupted salvage has left it");
     work = file + ".work";
-    status = salvage_in(work, std::move(options), fs::absolute(file));
+    status = salvage_in(work, std::move(options), request);
   } catch (const fs::filesystem_error& error) {
     status = {Code::kIo, error.what()};
   }

@@ -10,7 +10,7 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import MIB, Cluster, equal, wait_for
-from spaces import create, encrypted_node, ok, refused_start, turn_auth_on
+from spaces import create, encrypted_node, ok, refused_start, salvage, turn_auth_on
 
 NAMES = ["a", "b", "c", "d"]
 
@@ -131,6 +131,8 @@ def test_its_damage_leaves_the_rest_for_a_salvage():
         before = stores()
         assert "/journal: " in refused_start(node)
         equal(stores(), before)
+        assert "--salvage-without-journal" in salvage(node, cluster.dir / "a", "a", code=1)
+        assert "may lack their last writes" in salvage(node, cluster.dir / "a", "a", "--salvage-without-journal")
         shutil.rmtree(node.data_dir / "journal")
         assert "salvage that first" in refused_start(node)
         (node.data_dir / "SALVAGE").touch()

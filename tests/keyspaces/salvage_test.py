@@ -1,6 +1,6 @@
 """Goal: damage in one keyspace does not prevent the salvage of the others on its node.
 
-Method: damages one kind of file of a stopped node, and starts it with the file SALVAGE.
+Method: damages one kind of file of a stopped node, and runs it with --salvage or the file SALVAGE.
 """
 import contextlib
 import http.client
@@ -8,8 +8,9 @@ import os
 import shutil
 import subprocess
 
+from damage import files_of
 from harness import MIB, TIMEOUT, Cluster, equal, wait_for
-from spaces import client, create, ok, refused_start, request
+from spaces import client, create, ok, refused_start, request, salvage
 
 VALUE = os.urandom(MIB // 2)
 
@@ -44,7 +45,18 @@ def is_left_out(node):
     return "keyspace 'bad' cannot be salvaged" in node.log()
 
 
+def check_command(cluster, node):
+    file, before = cluster.dir / "good", files_of(node.data_dir)
+    salvage(node, file, "good")
+    assert VALUE[1000:1064] in file.read_bytes()
+    client(node, "snapshot", "status", file)
+    assert files_of(node.data_dir) == before
+
+
 def check_salvage(cluster, node):
+    check_command(cluster, node)
+    assert "bad" in salvage(node, cluster.dir / "nothing", "bad", code=1)
+    equal(list(cluster.dir.glob("nothing*")), [])
     (node.data_dir / "SALVAGE").touch()
     for attempt in range(2):
         node.restart()
@@ -104,6 +116,9 @@ def test_a_refused_salvage_does_not_advise_deleting_data():
         node = stopped_node(cluster)
         flip_a_bit_of_the_value(node, "state")
         read_until_it_stops(node, "/kv/k")
+        check_command(cluster, node)
+        assert "no keyspace 'typo'" in salvage(node, cluster.dir / "nothing", "typo", code=1)
+        assert "needs a name" in salvage(node, cluster.dir / "nothing", "", code=2)
         (node.data_dir / "SALVAGE").touch()
         message = refused_start(node)
         assert "try another node" in message and "empty" not in message, message

@@ -73,6 +73,14 @@ def refused_start(node):
     return done.stderr
 
 
+def salvage(node, file, name, *flags, code=0):
+    """Returns the messages of the server."""
+    done = subprocess.run([*map(str, node.command()), "--salvage", file, "--salvage-keyspace", name, *flags],
+                          capture_output=True, text=True, timeout=TIMEOUT, check=False)
+    assert done.returncode == code, done
+    return done.stderr
+
+
 def turn_auth_on(cluster):
     ok(cluster[0], "PUT", "/auth/roles/root", {})
     ok(cluster[0], "PUT", "/auth/users/root", {"roles": ["root"], "password": "secret"})

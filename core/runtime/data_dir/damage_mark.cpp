@@ -8,12 +8,9 @@
 #include <mutex>
 #include <vector>
 
-#include <fcntl.h>
 #include <fmt/format.h>
-#include <sys/file.h>
 
 #include "base/log.hpp"
-#include "runtime/data_dir/ballast.hpp"
 #include "runtime/data_dir/durable_file.hpp"
 #include "runtime/data_dir/identity_file.hpp"
 
@@ -28,17 +25,6 @@ constexpr const char* kSalvagedText =
     "it was started with the file SALVAGE, so its state may have uncommitted writes";
 // There may be no peers left to rebuild the node from.
 constexpr const char* kSalvageAdvice = "try another node";
-
-// The copy must be writable even if the original is not.
-void copy_tree(const fs::path& from, const fs::path& to) {
-  if (!fs::is_directory(from)) {
-    fs::copy_file(from, to);
-    return fs::permissions(to, fs::perms::owner_write, fs::perm_options::add);
-  }
-  fs::create_directory(to);
-  for (const fs::directory_entry& entry : fs::directory_iterator(from))
-    copy_tree(entry, to / entry.path().filename());
-}
 
 // Returns the prefix that in_keyspace() gave to `cause`, or "" if it concerns the whole node.
 std::string scope_of(const std::string& cause) {
@@ -123,27 +109,6 @@ Result<bool> is_salvage_requested(const std::string& data_dir) {
   const bool exists = std::filesystem::exists(path, error);
   if (error) return Status(Code::kIo, fmt::format("cannot access {}: {}", path, error.message()));
   return exists;
-}
-
-Status copy_for_salvage(const fs::path& from, const fs::path& to) {
-  // DataDirLock would need write access.
-  const File lock(::open((from / "LOCK").c_str(), O_RDONLY | O_CLOEXEC));
-  if (lock.fd < 0 && errno != ENOENT) return io_error("cannot read", from / "LOCK");
-  if (lock.fd >= 0 && ::flock(lock.fd, LOCK_SH | LOCK_NB) != 0)
-    return {Code::kBusy, fmt::format("a node is using {}: stop it first", from.string())};
-  fs::create_directory(to);
-  for (const fs::directory_entry& entry : fs::directory_iterator(from)) {
-    const fs::path name = entry.path().filename();
-    if (name == "replicas") {
-      for (const fs::directory_entry& replica : fs::directory_iterator(entry))
-        KVS_LOG(kWarn, "server",
-                "the snapshot omits the keyspace {}: see docs/keyspaces.md to save it",
-                replica.path().stem().string());
-    } else if (name != "journal" && name != Ballast::kFileName && name != "lost+found") {
-      copy_tree(entry, to / name);
-    }
-  }
-  return write_durable_file(to, "SALVAGE", "");
 }
 
 Status mark_salvaged(const std::string& data_dir) {

@@ -29,9 +29,6 @@ Status not_repaired(const std::string& reason);
 // Returns true if the operator has created the file SALVAGE. The node then applies its whole log,
 // even the entries that are not known to be committed, and stays away from the other members.
 Result<bool> is_salvage_requested(const std::string& data_dir);
-// Copies what `default` needs from a stopped node, and creates that file in the copy. BUSY if the
-// node is running. May throw filesystem_error.
-Status copy_for_salvage(const std::filesystem::path& from, const std::filesystem::path& to);
 // Marks the directory so that it starts only with that file. Earlier versions refuse it too.
 Status mark_salvaged(const std::string& data_dir);
 

@@ -56,6 +56,9 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   Status open();
   // Starts the replicas that are on disk, and then the thread.
   Status start(const Identity& identity);
+  // Instead of start(): delivers a snapshot of one replica, with its whole log.
+  Status salvage(const std::string& name, const Identity& identity,
+                 const std::function<Status(Bytes)>& sink);
   // Waits, for a few seconds at most, until it knows which of these belong to deleted keyspaces.
   // Call it before the front ends start.
   void check_catalog(const std::function<bool()>& is_pointless);

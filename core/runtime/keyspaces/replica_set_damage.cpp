@@ -7,6 +7,7 @@
 #include "base/log.hpp"
 #include "runtime/data_dir/damage_mark.hpp"
 #include "runtime/keyspaces/replica_set.hpp"
+#include "runtime/keyspaces/survivor.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -37,6 +38,22 @@ bool ReplicaSet::awaits_successor(raft::NodeId replica) {
       (keyspace->staying_on(options_.name) != nullptr && find_serving(*keyspace) == nullptr);
   must_repeat_ = must_repeat_ || waits;
   return waits;
+}
+
+Status ReplicaSet::salvage(const std::string& name, const Identity& identity,
+                           const std::function<Status(Bytes)>& sink) {
+  const HostingRecord& record = hosting_->record();
+  const Keyspace* keyspace = record.catalog->find(name);
+  if (keyspace == nullptr) return keyspace_not_found(name);
+  for (const auto& [id, folder] : folders_) {
+    if (keyspace->find(id) == nullptr || id > record.newest_created) continue;
+    if (omitted_.contains(id) || is_damaged(id))
+      return corrupt(folder + " is damaged; try another node");
+    return read_survivor({*keyspace, id, options_for(*keyspace, id), identity}, shared_process(),
+                         *keys_, always_continue,
+                         [&](const SnapshotSource& source) { return source(sink); });
+  }
+  return invalid(fmt::format("this node has no replica of the keyspace '{}'", name));
 }
 
 // Any log may lack writes that only the journal had, so all replicas must be built again.
