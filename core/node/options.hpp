@@ -41,6 +41,8 @@ struct Options {
   uint64_t revision_waiters_max = 128;  // reads waiting for min_revision; further ones get BUSY
   uint64_t trailing_entries = 10'000;
   uint64_t trailing_bytes = 256 << 20;
+  // With more log or data than this, a new member gets a snapshot instead of the whole log.
+  uint64_t whole_log_bytes_max = UINT64_MAX;
   uint64_t apply_delay_ms_max = 2'000;  // a longer apply delay makes the node not ready
   uint64_t sync_interval_ms = 5'000;
   uint64_t sync_bytes = 64 << 20;

@@ -29,7 +29,8 @@ ReplicaLink::ReplicaLink(raft::NodeId self, TopologyPtr topology, TransportPort*
 void ReplicaLink::prepare(Start* start) const {
   Options& options = start->options;
   options.raft.id = self_;
-  options.quota_bytes = 0;  // the catalog has its quota
+  options.quota_bytes = 0;                 // the catalog has its quota
+  options.whole_log_bytes_max = 16 << 20;  // only a snapshot stops at the receiver's disk reserve
   options.hold_feature_level = false;
   options.message_bytes_max -= wire::kReplicaFrameHeadBytes;
   options.message_bytes_max_lowest_level -= wire::kReplicaFrameHeadBytes;

@@ -79,6 +79,9 @@ void LogCompactor::compact_log(bool keep_tail) {
       std::min({state_durable_.index, ctx_.raft().applied_index(), ctx_.raft().durable_index()});
   const raft::Index slowest = follow_peers();
   raft::Index upto = policy_.upto(ctx_.raft().log(), droppable, slowest, ctx_.now_ms(), keep_tail);
+  const uint64_t data_bytes = ctx_.applied().stored_bytes + ctx_.applied().history_bytes;
+  if (std::max(policy_.bytes_after({0}), data_bytes) > ctx_.options().whole_log_bytes_max)
+    upto = std::max(upto, std::min(droppable, raft::Index{1}));
   if (upto <= ctx_.raft().log().base().index) return;
   raft::LogId id{*ctx_.raft().log().term_at(upto), upto};
   ctx_.step(raft::LogCompacted{upto});
