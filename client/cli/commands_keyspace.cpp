@@ -153,22 +153,48 @@ int run_keyspace_list(const Options& options, client::Client& client, Io& io) {
   return kExitDone;
 }
 
-// Refuses to delete a keyspace that may have keys.
-std::optional<client::Error> check_empty(client::Client& client, const std::string& name) {
+// A cluster that refuses the condition is too old for it.  The check here can then miss a new key.
+client::Result<client::ResponseInfo> delete_if_empty(client::Client& client,
+                                                     const std::string& name) {
+  auto done = client.delete_empty_keyspace(name);
+  const int status = done ? 0 : done.error().http_status;
+  if ((status != 400 && status != 501) || name == "default") return done;
   const auto found = client.get_keyspace(name);
   if (!found) return found.error();
-  if (name == "default") return std::nullopt;  // the server explains why it cannot be deleted
-  if (found->keys == 0U) return std::nullopt;
+  if (found->keys == 0U) return client.delete_keyspace(name);
   const std::string has = found->keys ? "has " + count_text(*found->keys, "key") : "may have keys";
-  return client::Error{client::ErrorKind::kRefused, "not_empty",
-                       "the keyspace " + has + ": pass --force to delete it with all its data"};
+  return client::Error{client::ErrorKind::kRefused, "not_empty", "the keyspace " + has};
+}
+
+// A keyspace serves without `default`, so a majority that is cut off goes on after the deletion.
+void warn_of_silent_majority(client::Client& client, const std::string& name, Io& io) {
+  const auto found = client.get_keyspace(name);
+  if (!found) return;
+  std::vector<std::string> silent;
+  size_t voters = 0;
+  for (const client::Keyspace::Replica& replica : found->replicas) {
+    if (replica.state == "unreachable" || replica.state == "leaving")
+      silent.push_back(replica.node_id);
+    if (replica.state == "voter") ++voters;
+  }
+  if (silent.size() <= voters || !found->leader.empty()) return;
+  io.err << escape(fmt::format(
+                "kvstore-client: warning: a node that is frozen or cut off can still accept writes "
+                "in '{}', "
+                "and loses them when it learns of the deletion. Stop those that do not respond: {}",
+                name, fmt::join(silent, ", ")))
+         << '\n';
 }
 
 int run_keyspace_delete(const Options& options, client::Client& client, Io& io) {
   const std::string& name = options.keyspaces.keyspace.name;
-  if (const auto error = options.force ? std::nullopt : check_empty(client, name))
-    return fail(options, io, *error);
-  if (const auto done = client.delete_keyspace(name); !done) return fail(options, io, done.error());
+  if (options.force) warn_of_silent_majority(client, name, io);
+  const auto done = options.force ? client.delete_keyspace(name) : delete_if_empty(client, name);
+  if (!done) {
+    client::Error error = done.error();
+    if (error.code == "not_empty") error.message += ": pass --force to delete it with all its data";
+    return fail(options, io, error);
+  }
   return print_result(options, io, {{"name", name}, {"deleted", true}},
                       "OK keyspace " + name + " deleted\n");
 }

@@ -100,7 +100,7 @@ std::string parse_target(const HttpRequest& request, Document* fields) {
     if (route.field == nullptr || !path.starts_with(prefix) || !path.ends_with(suffix)) continue;
     std::string_view rest = path.substr(prefix.size());
     add_parameter(route.field, take_until('/', &rest), fields);
-    return route.method;
+    return fields->erase("if_empty") != 0 ? "DeleteEmptyKeyspace" : route.method;
   }
   throw std::invalid_argument("there is no gRPC method for " + std::string(path) +
                               ": use --protocol http");

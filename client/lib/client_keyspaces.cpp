@@ -85,6 +85,11 @@ Result<Json> document_with(const char* field, const Result<Response>& response) 
   return std::move(*document);
 }
 
+Result<ResponseInfo> deletion_result(const Result<Response>& response) {
+  if (!response) return management_error(response.error());
+  return response->info;
+}
+
 Result<Keyspace> keyspace_result(const Result<Response>& response) {
   const Result<Json> document = document_with("replicas", response);
   if (!document) return document.error();
@@ -147,9 +152,13 @@ Result<KeyspaceList> Client::list_keyspaces() {
 
 Result<ResponseInfo> Client::delete_keyspace(const std::string& name) {
   if (name.empty()) return unnamed();
-  const auto response = impl_->run(write_call("DELETE", keyspace_target(name)));
-  if (!response) return management_error(response.error());
-  return response->info;
+  return deletion_result(impl_->run(write_call("DELETE", keyspace_target(name))));
+}
+
+Result<ResponseInfo> Client::delete_empty_keyspace(const std::string& name) {
+  if (name.empty()) return unnamed();
+  return deletion_result(
+      impl_->run(write_call("DELETE", keyspace_target(name) + "?if_empty=true")));
 }
 
 Result<Moves> Client::move_replica(const std::string& keyspace, const std::string& from,

@@ -124,6 +124,8 @@ std::string_view reason_json(Reason reason) {
       return R"({"code":"mirror_running"})";
     case Reason::kCorruptAlarm:
       return R"({"code":"corrupt_alarm"})";
+    case Reason::kNotEmpty:
+      return R"({"code":"not_empty"})";
     case Reason::kNone:
     case Reason::kTooManyLeases:
     case Reason::kMarkedDamaged:

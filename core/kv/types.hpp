@@ -35,7 +35,7 @@ struct ChangePosition {
 // The feature level of a new cluster.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
 // The highest feature level that this build supports.
-inline constexpr uint32_t kFeatureLevelMax = 17;
+inline constexpr uint32_t kFeatureLevelMax = 18;
 // The feature level that added what etcd's API needs.  README.md lists the changes.
 inline constexpr uint32_t kEtcdLevel = 5;
 // The feature level from which a node can be admitted by its address alone.
@@ -66,6 +66,9 @@ inline constexpr uint32_t kLineageLevel = 15;
 inline constexpr uint32_t kRecoveryLevel = 16;
 // The feature level from which replicas are verified in parts, and repaired automatically.
 inline constexpr uint32_t kRepairLevel = 17;
+// The feature level from which a keyspace keeps its history if another one fills the disk, and can
+// be deleted on the condition that it is empty.
+inline constexpr uint32_t kIsolationLevel = 18;
 
 // The time and the author of a change.  It is only information: no outcome may depend on it.
 struct Origin {
@@ -397,8 +400,9 @@ struct CatalogChange {
 // kKeyspacesLevel.  It has no effect unless `version` is above that of the earlier ones.
 struct StoreQuota {
   uint64_t version = 0;
-  uint64_t keys_max = 0;   // 0: no limit
-  uint64_t bytes_max = 0;  // 0: no limit
+  uint64_t keys_max = 0;     // 0: no limit
+  uint64_t bytes_max = 0;    // 0: no limit
+  bool stays_empty = false;  // an empty store accepts no key.  Needs kIsolationLevel
   bool operator==(const StoreQuota&) const = default;
 };
 

@@ -115,6 +115,7 @@ struct TransferLeadership {
 // caller decides how to react to PeerStatus::space_low.
 struct DiskSpace {
   bool low = false;
+  bool is_bystander = false;  // other groups have filled it
 };
 
 // Starts an election immediately if this node is eligible (bootstrap, tests).

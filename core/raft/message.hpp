@@ -38,8 +38,9 @@ struct Message {
   MessageType type = MessageType::kHeartbeat;
   bool reject = false;
   bool forced = false;
-  bool space_low = false;  // kAppendReply, kHeartbeatReply: the sender's disk is nearly full
-  bool reverted = false;   // kHeartbeat: the receiver lost acknowledged entries
+  bool space_low = false;     // kAppendReply, kHeartbeatReply: the sender's disk is nearly full
+  bool is_bystander = false;  // with space_low: see DiskSpace
+  bool reverted = false;      // kHeartbeat: the receiver lost acknowledged entries
   NodeId from;
   NodeId to;
   Term term;

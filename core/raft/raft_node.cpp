@@ -159,7 +159,7 @@ const Configuration& RaftNode::configuration_at(Index index) const {
 }
 
 bool RaftNode::any_space_low() const {
-  return impl_->space_low_ ||
+  return impl_->space_.low ||
          std::any_of(impl_->peers_.begin(), impl_->peers_.end(), [this](const Progress& peer) {
            return peer.space_low && !peer.removed_at && impl_->is_active(peer);
          });
@@ -174,7 +174,7 @@ std::vector<PeerStatus> RaftNode::peers() const {
   for (const Progress& peer : impl_->peers_) {
     if (peer.removed_at) continue;
     result.push_back({peer.id, peer.state, peer.match, peer.next, impl_->is_active(peer),
-                      peer.space_low, peer.reverted});
+                      peer.space_low, peer.reverted, peer.is_bystander});
   }
   return result;
 }

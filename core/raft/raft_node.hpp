@@ -71,6 +71,7 @@ struct PeerStatus {
   // The peer lost acknowledged entries, e.g. because an old copy of its disk was restored.  It
   // receives no entries and does not count towards commitment, reads or elections.
   bool reverted = false;
+  bool is_bystander = false;  // with space_low: see DiskSpace
 };
 
 // The period in which no other node can be the leader.  Messages that carry `round` or a later

@@ -15,7 +15,7 @@ kvs_library(kvstore_runtime
           engine/engine.cpp engine/engine_blob.cpp engine/engine_control.cpp engine/engine_convert.cpp
           engine/engine_history.cpp engine/engine_read.cpp engine/engine_txn.cpp engine/engine_watch.cpp
           engine/key_counts.cpp engine/mirror_verbs.cpp engine/snapshot_export.cpp engine/watch_service.cpp
-          keyspaces/copy_space.cpp keyspaces/engine_router.cpp keyspaces/hosted_replica.cpp keyspaces/new_stores.cpp
+          keyspaces/copy_space.cpp keyspaces/disk_blame.cpp keyspaces/engine_router.cpp keyspaces/hosted_replica.cpp keyspaces/new_stores.cpp
           keyspaces/quarantine.cpp keyspaces/replica_files.cpp keyspaces/replica_set.cpp keyspaces/replica_set_damage.cpp
           keyspaces/replica_set_hosting.cpp keyspaces/shared_log.cpp keyspaces/shared_sender.cpp keyspaces/survivor.cpp
           peers/peer_authenticator.cpp peers/peer_metrics.cpp peers/transport_host.cpp

@@ -284,11 +284,22 @@ void Server::Impl::on_disk_use(const DiskUse& use) {
   ballast.on_free_space(available_bytes(use.free_bytes, needed, reserve));
   each_replica([&needed](const Replica& one) { needed += one.disk_bytes_for_deletes(); });
   hosted.space().set_needed_bytes(needed);
-  const bool is_low = available_bytes(use.free_bytes, needed, reserve) < reserve + reserve / 8;
+  const uint64_t wanted = reserve + reserve / 8;
+  const uint64_t missing =
+      wanted - std::min(wanted, available_bytes(use.free_bytes, needed, reserve));
+  const std::vector<ReplicaSet::ReplicaPtr> others = hosted.running();
+  std::vector<std::string> folders{options.data_dir};
+  for (const ReplicaSet::ReplicaPtr& other : others) folders.push_back(other->folder());
+  blame.update(clock.now_ms(), folders, missing,
+               [](const std::string& folder) { return used_bytes_of(folder + "/state"); });
+  const auto pressure_on = [&](const std::string& folder) {
+    return Replica::DiskPressure{needed, missing != 0, blame.is_bystander(folder)};
+  };
   const std::vector<uint64_t>& used = use.used_bytes;  // the journal counts as log
-  replica.on_disk_use({use.free_bytes, {used[0] + used[2], used[1]}}, needed, is_low);
-  for (const ReplicaSet::ReplicaPtr& other : hosted.running())
-    other->on_disk_use(use.free_bytes, needed, is_low);
+  replica.on_disk_use({use.free_bytes, {used[0] + used[2], used[1]}},
+                      pressure_on(options.data_dir));
+  for (const ReplicaSet::ReplicaPtr& other : others)
+    other->on_disk_use(use.free_bytes, pressure_on(other->folder()));
   maybe_end_repair();
 }
 

@@ -7,6 +7,7 @@
 #include "plugin/api.hpp"
 #include "runtime/clock.hpp"
 #include "runtime/data_dir/ballast.hpp"
+#include "runtime/keyspaces/disk_blame.hpp"
 #include "runtime/keyspaces/engine_router.hpp"
 #include "runtime/keyspaces/replica_set.hpp"
 #include "runtime/node_info.hpp"
@@ -105,6 +106,7 @@ struct Server::Impl {
                      options.cluster.membership,
                      {options.peers_tls_required, options.metrics}};
   plugin::Transport transport;
+  DiskBlame blame;  // [disk-thread]
   DiskMonitor disk_monitor;
   std::vector<std::unique_ptr<EngineRouter>> frontends;
   std::vector<plugin::Api> apis;

@@ -1,12 +1,15 @@
-"""Goal: a node that was down during a deletion acknowledges no write in the deleted keyspace.
+"""Goal: no write is acknowledged in a deleted keyspace, and a deletion without --force loses none.
 
-Method: the node starts while the other nodes are paused, so that it has only its saved catalog at first.
+Method: a node that has missed the deletion starts while the others are paused, so that it has only
+its saved catalog at first.  Writes race against deletions.
 """
 import contextlib
 import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 from harness import Cluster, equal, wait_for
-from spaces import add_host, create, folders, ok, request, turn_auth_on
+from spaces import add_host, client, create, folders, ok, refusal, request, run_client, turn_auth_on
 
 
 def check_restart(cluster, node):
@@ -62,3 +65,41 @@ def test_a_keyspace_serves_without_default():
         host.restart()
         equal(ok(host, "GET", "/keyspaces/events/kv/k?raw"), b"v")
         assert "using the saved list" in host.log()
+
+
+def test_the_guard_sees_the_newest_write():
+    with Cluster() as cluster:
+        node = cluster[0]
+        for protocol, port in ("http", node.http_port), ("grpc", node.grpc_port):
+            delete = f"--protocol={protocol}", "keyspace", "delete", "events"
+            create(node, "events")
+            for _ in range(3):
+                ok(node, "PUT", "/keyspaces/events/kv/k", "v")
+                assert "has 1 key: pass --force" in client(node, *delete, port=port, code=5)
+                equal(refusal(node, "DELETE", "/keyspaces/events?if_empty=true"), (409, "not_empty"))
+                ok(node, "DELETE", "/keyspaces/events/kv/k")
+            client(node, *delete, port=port)
+            client(node, *delete, port=port, code=1)
+
+
+def test_either_the_write_or_the_deletion_wins():
+    with Cluster(3) as cluster, ThreadPoolExecutor() as pool:
+        for number in range(10):
+            path = f"/keyspaces/ks{number}"
+            create(cluster[0], f"ks{number}")
+            deletion = pool.submit(request, cluster[1], "DELETE", path + "?if_empty=true")
+            time.sleep(number ** 2 / 200)
+            status = request(cluster[2], "PUT", path + "/kv/k", "v", {"Idempotency-Key": '"first"'})[0]
+            assert status in (200, 404, 421, 429, 503, 504), status
+            equal(deletion.result()[0], 409 if status == 200 else 200)
+
+
+def test_a_silent_majority_is_named():
+    with Cluster() as cluster:
+        host = add_host(cluster)
+        create(cluster[0], "events", nodes=[host.name])
+        host.pause()
+        assert "may have keys" in client(cluster[0], "keyspace", "delete", "events", code=5)
+        warning = run_client(cluster[0], "keyspace", "delete", "events", "--force").stderr
+        assert host.name in warning and "still accept writes" in warning, warning
+        host.resume()

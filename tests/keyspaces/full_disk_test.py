@@ -1,18 +1,21 @@
-"""Goal: deleting the keys frees a full disk, however many keyspaces share it.
+"""Goal: deleting the keys frees a full disk, however many keyspaces share it.  Only the keyspaces
+that have filled it lose their history.
 
-Method: 16 keyspaces on a small tmpfs each get less data than a single store would reclaim.  The disk
-is then filled so far that the node needs the space of both their logs and their values.
+Method: a node on a small tmpfs.
 """
+import itertools
 import os
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import MIB, Cluster, wait_for
-from spaces import client, create, fill_small_disk, ok, request, use_small_disk
+from harness import MIB, Cluster, equal, wait_for
+from spaces import client, create, encrypted_node, fill_small_disk, ok, request, use_small_disk
 
 NAMES = [f"ks{number}" for number in range(16)]
 
 
 def check_deletes_free_the_disk(cluster):
+    """Each keyspace has less data than a single store would reclaim.  The node needs the space of
+    both their logs and their values."""
     node = cluster[0]
     use_small_disk(node)
     with cluster, ThreadPoolExecutor(len(NAMES)) as pool:
@@ -32,3 +35,65 @@ def test_default_engines():
 
 def test_sqlite():
     check_deletes_free_the_disk(Cluster(engine="sqlite", settings={"log.plugin": "storage-sqlite"}))
+
+
+def test_encrypted():
+    check_deletes_free_the_disk(encrypted_node())
+
+
+def put(node, name, key):
+    return request(node, "PUT", f"/keyspaces/{name}/kv/{key}", os.urandom(MIB // 2))[0] < 300
+
+
+def is_compacted(node, name, revision):
+    return request(node, "GET", f"/keyspaces/{name}/kv?prefix=small&revision={revision}")[0] == 410
+
+
+def test_a_bystander_keeps_its_history():
+    cluster = Cluster(2)
+    leader, follower = cluster.nodes
+    use_small_disk(follower)
+    with cluster:
+        for name in "flood", "quiet":
+            create(leader, name, nodes=[leader.name, follower.name], history_keep="until_compacted")
+        first = ok(leader, "PUT", "/keyspaces/quiet/kv/small", "v")["revision"]
+        assert all(put(leader, "quiet", "k") for _ in range(40))
+        fill_small_disk(follower, 450)
+        oldest = ok(leader, "PUT", "/keyspaces/flood/kv/k", "v")["revision"]
+        numbers = itertools.count()
+
+        def flood():
+            while put(leader, "flood", f"k{next(numbers) * 9 // 10}"):
+                pass
+            return is_compacted(leader, "flood", oldest)
+
+        wait_for("the flood to lose its history", flood)
+        wait_for("a lasting shortage", lambda: flood() and not put(leader, "quiet", "k"))
+        ok(leader, "DELETE", "/keyspaces/quiet/kv/small")
+        assert not is_compacted(leader, "quiet", first)
+        client(leader, "--keyspace=flood", "delete", "--prefix", "k")
+        wait_for("puts", lambda: put(leader, "quiet", "k"))
+        equal(ok(leader, "GET", f"/keyspaces/quiet/kv/small?raw&revision={first}"), b"v")
+
+
+def test_all_make_room_for_another_program():
+    cluster = Cluster()
+    node = cluster[0]
+    use_small_disk(node)
+    with cluster:
+        for name in "a", "b":
+            create(node, name)
+            assert all(put(node, name, "k") for _ in range(20))
+        fill_small_disk(node, 150)
+        wait_for("the compactions", lambda: is_compacted(node, "a", 2) and is_compacted(node, "b", 2))
+
+
+def test_a_long_log_is_not_copied():
+    with Cluster(2) as cluster:
+        old, new = cluster.nodes
+        create(old, "events", nodes=[old.name], history_bytes_max=MIB)
+        assert all(put(old, "events", "k") for _ in range(80))
+        wait_for("the log to be compacted", lambda: "kvstore_raft_first_index{keyspace=\"events\"} 2" in client(old, "metrics"))
+        client(old, "keyspace", "move", "events", old.name, new.name, "--wait")
+        stored = sum(len(file.read_bytes().rstrip(b"\0")) for file in new.data_dir.glob("replicas/*/log/*/*"))
+        assert stored < MIB, stored

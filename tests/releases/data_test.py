@@ -27,6 +27,7 @@ from data_fixture import (
     unread_fields,
 )
 from harness import TIMEOUT, equal, spawn, wait_for
+from keyspaces import spaces
 
 KILLS = 50
 NODES = {"kvstore-server": FixtureNode, "kvstore-etcd": EtcdFixtureNode}
@@ -196,6 +197,17 @@ def test_a_held_level_rises_only_on_request():
             equal(run(*client, "feature-level", "raise"), f"OK feature level {highest} (was 3)\n")
             equal(node.http("PUT", "/api/v1/namespaces/a", {"keys_max": 1})[0], 200)
             wait_for("the level in node.json", lambda: recorded_level() == highest)
+
+
+def test_the_client_guards_a_deletion_at_an_old_level():
+    with unpacked("ca00b476/keyspaces") as expected:
+        node = FixtureNode([*expected["server_args"], "--hold-feature-level"])
+        with node.running():
+            node.wait_ready()
+            spaces.create(node, "empty")
+            equal(spaces.refusal(node, "DELETE", "/keyspaces/empty?if_empty=true"), (501, "unsupported"))
+            assert "pass --force" in spaces.client(node, "keyspace", "delete", "events", code=5)
+            spaces.client(node, "keyspace", "delete", "empty")
 
 
 def test_a_killed_restore_continues_with_initial_members():

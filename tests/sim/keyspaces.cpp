@@ -113,6 +113,7 @@ class KeyspacesRun {
       }
     }
     if (good()) settle();
+    if (good() && world_.chance(30)) race_deletion();
     world_.after_each = nullptr;
     keyspaces_.reset();  // ends the remaining requests
     for (auto& [number, group] : groups_) check_history(number, group.history);
@@ -458,6 +459,30 @@ class KeyspacesRun {
         fail("the quota follows the catalog, and its usage is exact", keyspace.name);
     }
     if (!replicas.states_agree()) fail("equal states", keyspace.name);
+  }
+
+  // The first write and a crash meet a deletion whose condition is that the keyspace is empty.
+  void race_deletion() {
+    cluster_.wait(cluster_.control(0, "keyspace.create", R"({"name":"new"})"));
+    cluster_.run_for(kSecond);
+    const node::CatalogPtr before = keyspaces_->catalog();
+    const node::Keyspace* keyspace = before->find("new");
+    if (keyspace == nullptr) return;
+    const uint64_t acknowledged = result_.acknowledged;
+    run_verb(Fault::kKeyspaceDeleted, "keyspace.delete", R"({"name":"new","if_empty":true})");
+    cluster_.run_for(world_.below(600 * kMs));
+    for (size_t i = 0; i < cluster_.size(); ++i) send(keyspace->group, i, /*writes=*/true, "k0");
+    if (world_.chance(50)) cluster_.crash(cluster_.leader().value_or(0));
+    heal();
+    cluster_.run_for(SimCluster::kTimeoutMs * kMs);
+    const auto has_ended = [&] {
+      catalog_ = keyspaces_->catalog();
+      keyspace = catalog_->find("new");
+      return keyspace == nullptr || !keyspace->quota.stays_empty;
+    };
+    if (!repeat_until(has_ended, [] {})) return fail("liveness: a deletion ends", describe());
+    if (keyspace == nullptr && result_.acknowledged != acknowledged)
+      fail("only an empty keyspace is deleted", "");
   }
 
   bool preferred_lead() {

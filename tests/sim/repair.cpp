@@ -47,6 +47,7 @@ class RepairRun final : private Probe {
       settle();
       check_writes();
     }
+    if (result_.good() && world_.chance(10)) outvote_by_copies();
     keyspaces_.reset();
     result_.virtual_us = world_.now_us() - 1'000'000 * kMs;
     return std::move(result_);
@@ -179,13 +180,22 @@ class RepairRun final : private Probe {
     heal();
   }
 
-  // Half of the replicas differ, each in its own way.
-  void split_votes(const Replicas& victims) {
+  // A majority has the same wrong data, as if it had been copied from one leader.
+  void outvote_by_copies() {
+    Replicas rest = replicas_of("default");
+    // A replica that still has its whole log cannot be a copy.
+    for (const auto& one : rest) cluster_.wait(cluster_.control(one.first, "admin.snapshot", "{}"));
+    cluster_.run_for(kSecond);
+    split_votes(take_some(&rest, rest.size() / 2 + 1), /*are_copies=*/true);
+  }
+
+  // The victims differ from the rest, and also from each other unless they are copies.
+  void split_votes(const Replicas& victims, bool are_copies = false) {
     count(Fault::kNoMajorityAgrees, "");
     for (const bool differs : {true, false}) {
       for (size_t i = 0; i < cluster_.size(); ++i) cluster_.crash(i);
       for (const auto& [i, replica] : victims)
-        replica->set_stray_pair(differs ? replica->name() : "");
+        replica->set_stray_pair(!differs ? "" : are_copies ? "wrong" : replica->name());
       heal();
       SimNode& one = *victims.begin()->second;
       const auto is_told = [&] { return one.running() && !one.node().integrity().problem.empty(); };

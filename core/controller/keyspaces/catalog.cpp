@@ -16,6 +16,15 @@ namespace {
 
 constexpr uint8_t kCatalogFormat = 1;
 constexpr uint8_t kCatalogFormatWithPredecessors = 2;
+constexpr uint8_t kCatalogFormatWithDeletions = 3;
+enum KeyspaceFlags : uint8_t { kIsRestored = 1, kStaysEmpty = 2, kAllKeyspaceFlags = 3 };
+
+// Returns the oldest format that can hold it.
+uint8_t format_of(const Catalog& catalog) {
+  if (std::ranges::any_of(catalog.keyspaces, &kv::StoreQuota::stays_empty, &Keyspace::quota))
+    return kCatalogFormatWithDeletions;
+  return catalog.predecessors.empty() ? kCatalogFormat : kCatalogFormatWithPredecessors;
+}
 
 void encode_keyspace(const Keyspace& keyspace, Encoder* e) {
   e->bytes(keyspace.name);
@@ -29,8 +38,9 @@ void encode_keyspace(const Keyspace& keyspace, Encoder* e) {
     e->u8(replica.leaving ? 1 : 0);
   }
   e->bytes(keyspace.founders.encode());
-  e->u8(keyspace.is_restored ? 1 : 0);
   const kv::StoreQuota& quota = keyspace.quota;
+  e->u8(static_cast<uint8_t>((keyspace.is_restored ? kIsRestored : 0) |
+                             (quota.stays_empty ? kStaysEmpty : 0)));
   for (const uint64_t number : {quota.version, quota.keys_max, quota.bytes_max}) e->varint(number);
   e->u8(keyspace.history ? 1 : 0);
   if (const std::optional<HistoryLimits>& history = keyspace.history) {
@@ -60,12 +70,12 @@ Keyspace decode_keyspace(Decoder* d) {
     keyspace.replicas.push_back(decode_replica(d));
   Result<raft::Configuration> founders = raft::Configuration::decode(d->bytes());
   if (founders && Membership::decode(*founders)) keyspace.founders = std::move(*founders);
-  const uint8_t is_restored = d->u8();
-  keyspace.is_restored = is_restored == 1;
-  keyspace.quota = {d->varint(), d->varint(), d->varint()};
+  const uint8_t flags = d->u8();
+  keyspace.is_restored = (flags & kIsRestored) != 0;
+  keyspace.quota = {d->varint(), d->varint(), d->varint(), (flags & kStaysEmpty) != 0};
   const uint8_t has_history = d->u8();
   if (has_history == 1) keyspace.history = {d->varint(), d->varint(), d->varint()};
-  if (has_history > 1 || is_restored > 1) d->fail();
+  if (has_history > 1 || flags > kAllKeyspaceFlags) d->fail();
   keyspace.auth_mode = static_cast<kv::auth::Mode>(d->u8());
   keyspace.root_password_hash = d->bytes();
   if (!validate_keyspace_name(keyspace.name).ok() || keyspace.cluster == wire::ClusterId{} ||
@@ -129,12 +139,15 @@ size_t Keyspace::staying() const {
   return static_cast<size_t>(std::ranges::count(replicas, false, &ReplicaInfo::leaving));
 }
 
+void Keyspace::keep_empty(bool stays_empty) {
+  if (std::exchange(quota.stays_empty, stays_empty) != stays_empty) ++quota.version;
+}
+
 Result<CatalogPtr> Catalog::decode(const kv::CatalogRecord& record) {
   auto catalog = std::make_shared<Catalog>();
   if (record.version == 0) return CatalogPtr(std::move(catalog));
   Decoder d(record.content);
   const uint8_t format = d.u8();
-  if (format != kCatalogFormat && format != kCatalogFormatWithPredecessors) d.fail();
   catalog->version = record.version;
   catalog->next_group = d.varint();
   catalog->next_replica = d.varint();
@@ -145,26 +158,27 @@ Result<CatalogPtr> Catalog::decode(const kv::CatalogRecord& record) {
     if (!catalog->drained.empty() && node <= *catalog->drained.rbegin()) d.fail();
     catalog->drained.insert(node);
   }
-  if (format == kCatalogFormatWithPredecessors) {
+  if (format != kCatalogFormat) {
     for (uint64_t n = d.count(); n != 0 && d.ok(); n--)
       catalog->predecessors.push_back(decode_keyspace(&d));
-    if (catalog->predecessors.empty()) d.fail();
   }
-  if (!d.done() || !is_consistent(*catalog)) return corrupt("the catalog of keyspaces is damaged");
+  if (!d.done() || format != format_of(*catalog) || !is_consistent(*catalog))
+    return corrupt("the catalog of keyspaces is damaged");
   return CatalogPtr(std::move(catalog));
 }
 
 std::string Catalog::encode() const {
   std::string out;
   Encoder e(&out);
-  e.u8(predecessors.empty() ? kCatalogFormat : kCatalogFormatWithPredecessors);
+  const uint8_t format = format_of(*this);
+  e.u8(format);
   e.varint(next_group);
   e.varint(next_replica);
   e.varint(keyspaces.size());
   for (const Keyspace& keyspace : keyspaces) encode_keyspace(keyspace, &e);
   e.varint(drained.size());
   for (const raft::NodeId node : drained) e.u64(node.value);
-  if (!predecessors.empty()) e.varint(predecessors.size());
+  if (format != kCatalogFormat) e.varint(predecessors.size());
   for (const Keyspace& old : predecessors) encode_keyspace(old, &e);
   return out;
 }

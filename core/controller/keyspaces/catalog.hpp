@@ -56,6 +56,8 @@ struct Keyspace {
   raft::NodeId node_of(raft::NodeId replica) const;
   const ReplicaInfo& preferred_leader() const;
   size_t staying() const;
+  // Begins or abandons its deletion on the condition that it is empty.
+  void keep_empty(bool stays_empty);
   bool operator==(const Keyspace&) const = default;
 };
 

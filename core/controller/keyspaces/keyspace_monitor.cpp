@@ -22,6 +22,19 @@ void KeyspaceMonitor::tick(uint64_t now_ms) {
   }
 }
 
+// This is always safe: a request that still waits begins again.
+void KeyspaceMonitor::abandon_old_deletions() {
+  const auto before = std::exchange(deletions_, {});
+  for (const Keyspace& keyspace : catalog_->keyspaces) {
+    if (!keyspace.quota.stays_empty) continue;
+    if (!before.contains(*deletions_.emplace(keyspace.group, keyspace.quota.version).first))
+      continue;
+    verbs_.change_automatically([name = keyspace.name](Placement* placement) {
+      if (const Result<Keyspace*> found = placement->find(name)) (*found)->keep_empty(false);
+    });
+  }
+}
+
 void KeyspaceMonitor::on_survey(const Survey& survey) {
   const std::set<std::string> before = std::exchange(leaderless_, {});
   unavailable_.clear();
@@ -31,6 +44,7 @@ void KeyspaceMonitor::on_survey(const Survey& survey) {
     if (before.contains(keyspace.name)) unavailable_.insert(keyspace.name);
   }
   if (!ctx_.leads() || ctx_.failed()) return;
+  abandon_old_deletions();
   std::vector<raft::NodeId> damaged;
   for (const Keyspace& keyspace : catalog_->keyspaces) {
     for (const ReplicaInfo& replica : keyspace.replicas) {

@@ -1,11 +1,12 @@
 // Finds the keyspaces that cannot serve.  The leader of `default` does this for the metrics,
 // because a keyspace without a running replica has no series of its own.  It also starts the
-// repair of damaged replicas.
+// repair of damaged replicas, and undoes deletions that were interrupted.
 #pragma once
 
 #include <cstdint>
 #include <set>
 #include <string>
+#include <utility>
 
 #include "controller/keyspaces/keyspace_survey.hpp"
 #include "controller/keyspaces/keyspace_verbs.hpp"
@@ -24,6 +25,7 @@ class KeyspaceMonitor {
 
  private:
   void on_survey(const Survey& survey);
+  void abandon_old_deletions();
 
   const Context& ctx_;
   const AppliedCatalog& catalog_;
@@ -34,6 +36,8 @@ class KeyspaceMonitor {
   uint64_t next_survey_ms_ = 0;
   std::set<std::string> leaderless_;  // in the last survey, which may have met an election
   std::set<std::string> unavailable_;
+  std::set<std::pair<uint64_t, uint64_t>>
+      deletions_;  // at the last survey: group, version of the quota
 };
 
 }  // namespace kvstore::node

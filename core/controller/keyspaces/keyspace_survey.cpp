@@ -92,7 +92,8 @@ void Survey::add(raft::NodeId node, const std::string& response) {
                       number("copy_bytes"),
                       {{number("last_term")}, {number("last_index")}},
                       replica["is_primary"] != false,
-                      replica["dispute"].is_string() ? replica["dispute"] : ""},
+                      replica["dispute"].is_string() ? replica["dispute"] : "",
+                      number("quota_version")},
                      replica["problem"],
                      replica["lacks_space"] == true,
                      replica["is_damaged"] == true,
@@ -147,6 +148,15 @@ std::string Survey::state_of(const ReplicaInfo& replica, const Membership& membe
 const ReplicaProgress* Survey::progress_of(raft::NodeId replica) const {
   const auto found = replicas_.find(replica);
   return found == replicas_.end() ? nullptr : &found->second.progress;
+}
+
+std::optional<uint64_t> Survey::keys_under_quota(const Keyspace& keyspace) const {
+  for (const ReplicaInfo& replica : keyspace.replicas) {
+    const ReplicaProgress* progress = progress_of(replica.id);
+    if (progress != nullptr && progress->quota_version == keyspace.quota.version)
+      return progress->keys;
+  }
+  return std::nullopt;
 }
 
 const ReplicaInfo* Survey::find_silent(const Keyspace& keyspace, const Membership& members) const {

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -39,6 +40,8 @@ class Survey {
   std::string state_of(const ReplicaInfo& replica, const Membership& members) const;
   // Returns null if the replica has not reported.
   const ReplicaProgress* progress_of(raft::NodeId replica) const;
+  // Returns the number of keys in a replica that has applied the quota of the catalog, if one has.
+  std::optional<uint64_t> keys_under_quota(const Keyspace& keyspace) const;
   // Returns a replica that may have data, but has not reported.  Null if there is none.
   const ReplicaInfo* find_silent(const Keyspace& keyspace, const Membership& members) const;
   // Returns true if the replica asks for its repair, and a majority serves without it.

@@ -40,6 +40,10 @@ bool has_failed(const Keyspace& keyspace, const Survey& survey) {
   return keyspace.is_restored && survey.lost().contains(keyspace.founders.members.front().id);
 }
 
+Status not_empty(const std::string& finding) {
+  return {Code::kConflict, "the keyspace " + finding, Reason::kNotEmpty};
+}
+
 std::string moves_document(const Placement& placement) {
   auth::Document out{{"moves", auth::Document::array()}};
   for (const auto& [keyspace, from, to] : placement.moves())
@@ -101,9 +105,42 @@ void KeyspaceVerbs::update(ControlPtr control) {
 void KeyspaceVerbs::remove(ControlPtr control) {
   auth::Arguments arguments(control->json);
   const std::string name = required_text(&arguments, "name");
-  if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
+  const bool if_empty = arguments.boolean("if_empty").value_or(false);
+  Status status = arguments.finish();
+  if (status.ok() && if_empty) status = LevelCheck(ctx_, peers_).check_level(kv::kIsolationLevel);
+  if (!status.ok()) return control->fail(status);
+  if (if_empty && name != kDefaultKeyspace) return remove_if_empty(std::move(control), name);
   auto edit = [name](Placement* placement) { return placement->remove(name); };
   change(std::move(control), edit, await_members(name, /*creates=*/false));
+}
+
+// Takes one step of "Deleting an empty keyspace" in README.md.
+void KeyspaceVerbs::remove_if_empty(ControlPtr control, const std::string& name) {
+  survey(std::move(control), [=, this](ControlPtr surveyed, const Survey& found) {
+    const auto keys = std::make_shared<std::optional<uint64_t>>();
+    const auto edit = [=](Placement* placement) {
+      const Result<Keyspace*> keyspace = placement->find(name);
+      if (!keyspace) return keyspace.status();
+      if (!found.has_leader(**keyspace)) return not_empty("may have keys");
+      (*keyspace)->keep_empty(true);
+      *keys = found.keys_under_quota(**keyspace);
+      if (*keys == 0U) return placement->remove(name);
+      if (*keys) (*keyspace)->keep_empty(false);
+      return Status();
+    };
+    change(std::move(surveyed), edit,
+           [=, this](ControlPtr call, uint64_t version, const std::string& moves) {
+             if (*keys == 0U)
+               return await_members(name, /*creates=*/false)(std::move(call), version, moves);
+             if (*keys)
+               return call->fail(
+                   not_empty(fmt::format("has {} key{}", **keys, *keys == 1U ? "" : "s")));
+             deletions_.emplace(
+                 held_.hold(std::move(call),
+                            {Code::kTimeout, "the keyspace has not confirmed that it is empty"}),
+                 name);
+           });
+  });
 }
 
 void KeyspaceVerbs::recover(ControlPtr control) {
@@ -309,6 +346,9 @@ KeyspaceVerbs::Changed KeyspaceVerbs::await_members(const std::string& name, boo
 void KeyspaceVerbs::tick() {
   for (const Wait& wait : std::exchange(waits_, {})) {
     if (held_.contains(wait.call)) check(wait);
+  }
+  for (const auto& [number, name] : std::exchange(deletions_, {})) {
+    if (ControlPtr call = held_.take(number)) remove_if_empty(std::move(call), name);
   }
 }
 

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -71,6 +72,7 @@ class KeyspaceVerbs {
   void propose(ControlPtr control, const Edit& edit, const Changed& changed);
   // Takes a survey first, so that it starts no move that can never end.
   void plan_moves(ControlPtr control, const Status& arguments, const Edit& plan);
+  void remove_if_empty(ControlPtr control, const std::string& name);
   void start_recovery(ControlPtr control, const RecoveryRequest& request, bool is_dry_run,
                       const Survey& found);
   Changed await_members(const std::string& name, bool creates);
@@ -87,6 +89,8 @@ class KeyspaceVerbs {
   HeldCalls& held_;
 
   std::vector<Wait> waits_;  // between two surveys
+  std::map<uint64_t, std::string>
+      deletions_;  // likewise, for remove_if_empty(); by number in held_
 };
 
 }  // namespace kvstore::node

@@ -82,6 +82,7 @@ void LocalReplicas::describe(ControlPtr control, uint64_t token) const {
         {"is_damaged", loss != Loss::kMissing},
         {"wants_repair", loss == Loss::kRepairable},
         {"dispute", progress.dispute},
+        {"quota_version", progress.quota_version},
         {"voters", view ? view->voters : std::vector<std::string>()},
         {"problem", problem}};
   }

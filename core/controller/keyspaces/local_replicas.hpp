@@ -36,6 +36,7 @@ struct ReplicaProgress {
   raft::LogId last = {};        // of its log
   bool is_primary = true;       // not a standby, and not fenced
   std::string dispute = {};     // Integrity::problem
+  uint64_t quota_version = 0;   // as applied
   bool operator==(const ReplicaProgress&) const = default;
 };
 

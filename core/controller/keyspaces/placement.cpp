@@ -102,6 +102,7 @@ Status Placement::recover(const std::string& name, const wire::ClusterId& cluste
   Keyspace& keyspace = **found;
   const Result<const Host*> founder = named_host(source);
   if (!founder) return founder.status();
+  keyspace.keep_empty(false);
   const Keyspace* owner = catalog_.owner_of(survivors[0].id);
   KVS_ASSERT(owner != nullptr && owner->name == name);
   Keyspace old = *owner;

@@ -66,6 +66,7 @@ Status Namespaces::run(const StoreQuota& quota) {
   store_.version = quota.version;
   store_.space.keys_max = quota.keys_max;
   store_.space.bytes_max = quota.bytes_max;
+  store_.stays_empty = quota.stays_empty;
   write(store_.space);
   return Status();
 }
@@ -166,6 +167,8 @@ Status Namespaces::settle(bool enforces) {
   Status status;
   for (const auto& [space, keys, bytes] : counted_) {
     if (!enforces) break;
+    if (store_.stays_empty && store_.space.keys == 0 && keys != 0)
+      status = {Code::kBusy, "the keyspace is being deleted"};
     const Bytes prefix = space->prefix;
     if (status.ok()) status = check_quota(prefix, "keys", space->keys, keys, space->keys_max);
     if (status.ok()) status = check_quota(prefix, "bytes", space->bytes, bytes, space->bytes_max);

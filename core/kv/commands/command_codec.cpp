@@ -37,7 +37,8 @@ enum : uint8_t {
   kMirror = 19,
   kAlarmChange = 20,
   kSharedLeaseGrant = 21,
-  kPartCheckpoint = 22
+  kPartCheckpoint = 22,
+  kEmptyStoreQuota = 23
 };
 
 constexpr uint32_t kKnownFlags =
@@ -172,7 +173,7 @@ struct Writer {
     e.bytes(change.content);
   }
   void operator()(const StoreQuota& quota) {
-    e.u8(kStoreQuota);
+    e.u8(quota.stays_empty ? kEmptyStoreQuota : kStoreQuota);
     for (const uint64_t number : {quota.version, quota.keys_max, quota.bytes_max}) e.varint(number);
   }
   void operator()(const AlarmChange& change) {
@@ -508,7 +509,8 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
       out.command = CatalogChange{d.varint(), d.varint(), std::string(d.bytes())};
       break;
     case kStoreQuota:
-      out.command = StoreQuota{d.varint(), d.varint(), d.varint()};
+    case kEmptyStoreQuota:
+      out.command = StoreQuota{d.varint(), d.varint(), d.varint(), kind == kEmptyStoreQuota};
       break;
     case kMirror:
       out.command = MirrorCommand{std::string(d.bytes()), std::string(d.bytes())};

@@ -165,7 +165,8 @@ uint32_t required_level(const Command& command) {
   if (const auto* mirror = std::get_if<MirrorCommand>(&command))
     return level_of_mirror_step(mirror->step);
   if (std::holds_alternative<CatalogChange>(command)) return kKeyspacesLevel;
-  if (std::holds_alternative<StoreQuota>(command)) return kKeyspacesLevel;
+  if (const auto* quota = std::get_if<StoreQuota>(&command))
+    return quota->stays_empty ? kIsolationLevel : kKeyspacesLevel;
   if (std::holds_alternative<NamespaceChange>(command)) return kAuthLevel;
   if (std::holds_alternative<auth::Change>(command)) return kAuthLevel;
   if (const auto* compact = std::get_if<Compact>(&command))

@@ -10,6 +10,7 @@ namespace kvstore::kv {
 namespace {
 
 constexpr uint8_t kNamespaceFormat = 1;
+constexpr uint8_t kEmptyStoreFormat = 2;
 
 }  // namespace
 
@@ -28,6 +29,7 @@ std::string encode_namespace(const Namespace& record) {
 
 std::string encode_store_usage(const StoreUsage& record) {
   std::string out = encode_namespace(record.space);
+  if (record.stays_empty) out[0] = kEmptyStoreFormat;
   Encoder(&out).varint(record.version);
   return out;
 }
@@ -39,7 +41,8 @@ Result<StoreUsage> read_store_usage(View& view) {
     const uint8_t format = d.u8();
     record->space = {"", d.varint(), d.varint(), d.varint(), d.varint()};
     record->version = d.varint();
-    if (format != kNamespaceFormat || record->version == 0 || !d.done())
+    record->stays_empty = format == kEmptyStoreFormat;
+    if ((format != kNamespaceFormat && !record->stays_empty) || record->version == 0 || !d.done())
       record = corrupt("the record of the store's quota is damaged");
   });
   if (!read.ok() && read.code() != Code::kNotFound) return read;

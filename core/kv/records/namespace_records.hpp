@@ -25,6 +25,7 @@ inline constexpr Bytes kNamespacePrefix = "ns/";
 struct StoreUsage {
   uint64_t version = 0;  // of the last StoreQuota; 0: there was none, so nothing is counted
   Namespace space;       // without a prefix
+  bool stays_empty = false;
 };
 inline constexpr Bytes kStoreUsageKey = "quota";
 

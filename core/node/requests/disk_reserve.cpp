@@ -115,22 +115,38 @@ std::string DiskReserve::shortage() const {
 bool DiskReserve::update() {
   const uint64_t reserve = ctx_.options().disk_reserve_bytes;
   // Hysteresis: recover only somewhat above the reserve, to avoid flapping.
-  const bool low = available() < (space_low_ ? reserve + reserve / 8 : reserve);
-  if (low == space_low_) return false;
-  space_low_ = low;
+  const bool low = available() < (space_.low ? reserve + reserve / 8 : reserve);
+  const bool is_bystander =
+      low && is_bystander_ && ctx_.applied().feature_level >= kv::kIsolationLevel;
+  const raft::DiskSpace before = std::exchange(space_, {low, is_bystander});
+  if (low != before.low || is_bystander != before.is_bystander) ctx_.step(raft::DiskSpace(space_));
+  if (low == before.low) return false;
   if (low) {
     KVS_LOG(kError, "node", "low disk space: {}", shortage());
   } else {
     KVS_LOG(kInfo, "node", "disk space recovered: {} MiB free", free_bytes_ >> 20);
   }
-  ctx_.step(raft::DiskSpace{low});
   return low;
+}
+
+// Returns true if a member is short of space, and this group is not a bystander there.
+bool DiskReserve::is_blamed() const {
+  return (space_.low && !space_.is_bystander) ||
+         std::ranges::any_of(ctx_.raft().peers(), [](const raft::PeerStatus& peer) {
+           return peer.space_low && peer.recently_active && !peer.is_bystander;
+         });
+}
+
+// A bystander's deletes push out as much old history as they add, so they still free space.
+uint64_t DiskReserve::spared_history_bytes() const {
+  if (ctx_.now_ms() < blamed_until_ms_ || is_blamed()) return 0;
+  return history_before_deletes_.value_or(ctx_.applied().history_bytes);
 }
 
 uint64_t DiskReserve::history_bytes_max() const {
   const uint64_t usually = ctx_.options().history.bytes_max;
   const bool is_short = ctx_.raft().any_space_low() || ctx_.now_ms() < delete_waits_until_ms_;
-  return is_short ? std::min(usually, share() / 16) : usually;
+  return is_short ? std::min(usually, spared_history_bytes() + share() / 16) : usually;
 }
 
 uint64_t DiskReserve::backlog_bytes_max() const {
@@ -139,7 +155,7 @@ uint64_t DiskReserve::backlog_bytes_max() const {
 
 // Returns the names of the active members whose disk is nearly full, or "" if there are none.
 std::string DiskReserve::members_low_on_space() const {
-  std::string names = space_low_ ? ctx_.identity().name : "";
+  std::string names = space_.low ? ctx_.identity().name : "";
   for (const raft::PeerStatus& peer : ctx_.raft().peers()) {
     if (!peer.space_low || !peer.recently_active) continue;
     const MemberInfo* member = ctx_.membership().find(peer.id);
@@ -149,9 +165,10 @@ std::string DiskReserve::members_low_on_space() const {
 }
 
 void DiskReserve::note_shortages() {
-  if (!ctx_.leads() || !ctx_.raft().any_space_low()) return;
+  if (!ctx_.leads() || !ctx_.raft().any_space_low()) return history_before_deletes_.reset();
   const uint64_t until_ms = ctx_.now_ms() + kReleaseMsMax;
-  if (space_low_) paces_until_ms_ = until_ms;
+  if (is_blamed()) blamed_until_ms_ = until_ms + kRetryMsMax;
+  if (space_.low) paces_until_ms_ = until_ms;
   for (const raft::PeerStatus& peer : ctx_.raft().peers()) {
     if (peer.space_low && peer.recently_active)
       paces_until_ms_ = paces_followers_until_ms_ = until_ms;
@@ -160,6 +177,7 @@ void DiskReserve::note_shortages() {
 
 // A follower gets kReleaseMsMax for each quarter of the share that moves to the history.
 void DiskReserve::on_applied() {
+  if (!ctx_.leads()) history_before_deletes_.reset();
   const uint64_t before = std::exchange(history_bytes_, ctx_.applied().history_bytes);
   const uint64_t room = share() / 4;
   if (room == 0 || history_bytes_ <= before || ctx_.now_ms() >= paces_followers_until_ms_) return;
@@ -181,7 +199,7 @@ bool DiskReserve::enforce(std::vector<ProposalPtr>* proposals, std::vector<Propo
   const bool released = free_bytes_ + reserve / 32 >= free_before_deletions_ &&
                         ctx_.now_ms() + kReleaseMsMax / 8 >= followers_released_ms_;
   const bool settled = released && ctx_.raft().applied_index() >= last_deletion &&
-                       ctx_.applied().history_bytes <= share() / 8;
+                       ctx_.applied().history_bytes <= spared_history_bytes() + share() / 8;
   uint64_t taken = 0;
   bool any = false;
   std::erase_if(*proposals, [&](ProposalPtr& proposal) {
@@ -270,6 +288,7 @@ void DiskReserve::throttle_copies(std::vector<ProposalPtr>* proposals,
 void DiskReserve::on_deletes_appended() {
   last_deletion_ = ctx_.raft().log().last().index;
   last_deletion_ms_ = ctx_.now_ms();
+  if (!history_before_deletes_) history_before_deletes_ = ctx_.applied().history_bytes;
 }
 
 }  // namespace kvstore::node

@@ -9,11 +9,14 @@
 //   An expiry that had to wait goes before the other deletes.
 // * A range delete whose history might not fit is rejected, so that the client splits it.
 //
-// The replicas of a node have one reserve, so each group keeps within an equal share of it.
+// The replicas of a node have one reserve, so each group keeps within an equal share of it.  A
+// group that has not filled the disk is a *bystander*.  Its history may not grow, but need not
+// shrink.
 #pragma once
 
 #include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -29,7 +32,7 @@ inline uint64_t available_bytes(uint64_t free_bytes, uint64_t needed_bytes, uint
 }
 
 // Returns how much of the available space a copy of a whole replica may take. It stays clear of the
-// reserve, where the other keyspaces would refuse puts and drop their history.
+// reserve, where the other keyspaces would refuse puts.
 inline uint64_t room_for_copies(uint64_t available, uint64_t reserve) {
   return available - std::min(available, reserve + reserve / 8);
 }
@@ -40,13 +43,15 @@ class DiskReserve {
 
   // Sets the highest number of replicas that share the disk of a member.
   void share_among(size_t replicas) { replicas_ = replicas; }
+  // Says whether this group is a bystander on this node.  The next report passes it to the leader.
+  void set_bystander(bool is_bystander) { is_bystander_ = is_bystander; }
   // Records the free space of this node's disk, and how much of it the stores still need. Returns
   // true if the space has just become low.
   bool on_disk_space(uint64_t free_bytes, uint64_t needed_bytes = 0);
   // The same for the size of the log entries that are not applied yet.
   bool on_unapplied_bytes(uint64_t bytes);
   uint64_t free_bytes() const { return free_bytes_; }  // UINT64_MAX: unknown
-  bool space_low() const { return space_low_; }
+  bool space_low() const { return space_.low; }
   uint64_t room_bytes() const {
     return room_for_copies(available(), ctx_.options().disk_reserve_bytes);
   }
@@ -76,6 +81,8 @@ class DiskReserve {
   uint64_t available() const;
   uint64_t share() const;
   std::string members_low_on_space() const;
+  bool is_blamed() const;
+  uint64_t spared_history_bytes() const;
   void note_shortages();
 
   Context& ctx_;
@@ -84,8 +91,11 @@ class DiskReserve {
   uint64_t free_bytes_ = UINT64_MAX;
   uint64_t needed_bytes_ = 0;
   uint64_t unapplied_bytes_ = 0;
-  bool space_low_ = false;
-  raft::Index last_deletion_;  // proposed while a disk was nearly full
+  bool is_bystander_ = false;
+  raft::DiskSpace space_;  // as reported
+  uint64_t blamed_until_ms_ = 0;
+  std::optional<uint64_t> history_before_deletes_;  // its size at the first delete of this shortage
+  raft::Index last_deletion_;                       // proposed while a disk was nearly full
   uint64_t last_deletion_ms_ = 0;
   uint64_t free_before_deletions_ = 0;
   uint64_t paces_until_ms_ = 0;

@@ -137,6 +137,7 @@ void RaftNode::Impl::take_loaded(Progress& peer, EntriesLoaded& event) {
 void RaftNode::Impl::record_contact(Progress& peer, const Message& reply) {
   peer.silent_ticks = 0;
   peer.space_low = reply.space_low;
+  peer.is_bystander = reply.is_bystander;
   if (peer.reverted) return;
   peer.round_acked = std::max(peer.round_acked, std::min(reply.read_round, read_round_));
   peer.promise_ms = reply.promise_ms;

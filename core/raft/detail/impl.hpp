@@ -202,7 +202,7 @@ struct RaftNode::Impl {
   bool change_pending() const { return configurations_.back().first > commit_; }
 
   // --- transfer.cpp
-  void handle(DiskSpace& event) { space_low_ = event.low; }
+  void handle(DiskSpace& event) { space_ = event; }
   void handle(TransferLeadership& event);
   void continue_transfer();
   Progress* best_successor();
@@ -231,7 +231,7 @@ struct RaftNode::Impl {
   Random random_;
   Output* out_ = nullptr;  // of the current step
   uint64_t ticks_ = 0;
-  bool space_low_ = false;
+  DiskSpace space_;
 
   // Figure 2, state on all servers.
   Term term_;

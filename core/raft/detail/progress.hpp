@@ -52,7 +52,7 @@ struct Progress {
   bool paused = false;        // probe: wait for a reply, or for pause_ticks
   uint32_t pause_ticks = 0;   // rounded up to one heartbeat interval
   uint32_t silent_ticks = 0;  // since the peer's last reply
-  bool space_low = false;
+  bool space_low = false, is_bystander = false;
   bool reverted = false;
   uint32_t wait_ticks = 0;  // since the last append or reply, while a reply is due
   // Retransmission timeout.  It tracks the peer's actual response time, so that an append delayed

@@ -141,7 +141,8 @@ void RaftNode::Impl::report_divergence(NodeId leader, LogId theirs) {
 
 void RaftNode::Impl::send(Message message) {
   if (message.type == MessageType::kAppendReply || message.type == MessageType::kHeartbeatReply) {
-    message.space_low = space_low_;
+    message.space_low = space_.low;
+    message.is_bystander = space_.is_bystander;
     message.promise_ms = options_.vote_promise_ms;
   }
   // Never reveal a term that this node could forget in a crash.

@@ -101,12 +101,12 @@ void HostedReplica::on_frames(Frames frames) {
   });
 }
 
-void HostedReplica::on_disk_use(uint64_t free_bytes, uint64_t needed_bytes, bool is_low) {
+void HostedReplica::on_disk_use(uint64_t free_bytes, const Replica::DiskPressure& pressure) {
   disk_use_.free_bytes = free_bytes;
   if (disk_reports_++ % DiskMonitor::kRoundsPerWalk == 0)
     disk_use_.used_bytes = {used_bytes_of(folder() + "/log"), used_bytes_of(folder() + "/state")};
   state_bytes_ = disk_use_.used_bytes[1];
-  replica_.on_disk_use(disk_use_, needed_bytes, is_low);
+  replica_.on_disk_use(disk_use_, pressure);
 }
 
 bool HostedReplica::contain(const StoredLog::Contain& quarantine, const Status& why) {
@@ -159,7 +159,8 @@ void HostedReplica::after_round(const Node& node) {
                                  copy_bytes,
                                  node.raft().log().last(),
                                  !applied.mirror || applied.mirror->is_primary(),
-                                 node.integrity().problem};
+                                 node.integrity().problem,
+                                 applied.quota_version};
   if (std::exchange(progress_, progress) != progress)
     report_([id = id_, progress](LocalReplicas& to) { to.on_progress(id, progress); });
   if (!has_view) return;

@@ -59,7 +59,7 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
   // Runs a round on the calling thread if it can, see RaftThread::dispatch().
   void on_frames(Frames frames);
   // [disk-thread]
-  void on_disk_use(uint64_t free_bytes, uint64_t needed_bytes, bool is_low);
+  void on_disk_use(uint64_t free_bytes, const Replica::DiskPressure& pressure);
 
  private:
   Replica::Process adapt(Replica::Process process);

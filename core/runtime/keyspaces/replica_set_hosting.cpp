@@ -98,8 +98,8 @@ Status ReplicaSet::make_room() {
   return {Code::kBusy, "clients still use a deleted replica, whose place this one needs"};
 }
 
-// A restore stops before it reaches the reserve.  There, the other keyspaces would refuse puts
-// and drop their history, and on a full disk this thread would wait forever.  `backup` is empty in
+// A restore stops before it reaches the reserve.  There, the other keyspaces would refuse puts,
+// and on a full disk this thread would wait forever.  `backup` is empty in
 // a recovery.
 Status ReplicaSet::may_restore(raft::NodeId replica, const std::string& backup,
                                uint64_t needed_bytes) const {

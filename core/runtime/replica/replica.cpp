@@ -213,12 +213,13 @@ uint64_t Replica::disk_bytes_for_deletes() const {
   return std::min(keyspace_bytes_.load(), std::max(kv::kTxnHistoryBytesMax, batch_bytes));
 }
 
-void Replica::on_disk_use(const DiskUse& use, uint64_t needed_bytes, bool is_low) {
-  engine_->set_disk_low(is_low);
-  if (is_low) release_idle_views(&engine_->view_holders());
-  raft_thread_.post_lazily([this, use, needed_bytes] {
+void Replica::on_disk_use(const DiskUse& use, const DiskPressure& pressure) {
+  engine_->set_disk_low(pressure.is_low);
+  if (pressure.is_low) release_idle_views(&engine_->view_holders());
+  raft_thread_.post_lazily([this, use, pressure] {
     metrics_->set_disk({use.free_bytes, use.used_bytes[0], use.used_bytes[1]});
-    node_->on_disk_space(use.free_bytes, needed_bytes);
+    node_->parts().reserve.set_bystander(pressure.is_bystander);
+    node_->on_disk_space(use.free_bytes, pressure.needed_bytes);
     node_->on_state_bytes(use.used_bytes[1]);
     keyspace_bytes_ = node_->applied().stored_bytes;
     if (options_.find_backup_time) search_backups_if_due();

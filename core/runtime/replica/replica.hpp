@@ -98,7 +98,12 @@ class Replica final : private ObserverPort {
   // covers one such command, but each keyspace can run one at the same time.
   uint64_t disk_bytes_for_deletes() const;
   bool shares_syncs() const { return log_store_.shares_syncs(); }
-  void on_disk_use(const DiskUse& use, uint64_t needed_bytes, bool is_low);
+  struct DiskPressure {
+    uint64_t needed_bytes;  // by all replicas
+    bool is_low;
+    bool is_bystander;  // see DiskReserve
+  };
+  void on_disk_use(const DiskUse& use, const DiskPressure& pressure);
   // Ends the watches and downloads.
   void cancel_streams();
   // Ends the transfers of snapshots, at their next chunk.

@@ -79,6 +79,15 @@ Task<> handle_add_node(Call& call, const v1::AddNodeRequest& request,
   return run_verb(call, caller, "cluster.add", std::move(arguments), response);
 }
 
+// It is a method of its own, because an older server would ignore a new field.
+Task<> handle_delete_empty_keyspace(Call& call, const v1::KeyspaceRequest& request,
+                                    v1::EmptyResponse* response) {
+  nlohmann::json arguments = arguments_of(request);
+  arguments["if_empty"] = true;
+  return run_verb(call, caller_of(call, request.header()), "keyspace.delete", std::move(arguments),
+                  response);
+}
+
 Task<> handle_health(Call& call, const v1::EmptyRequest& request, v1::HealthResponse* response) {
   const kvs_call caller = caller_of(call, request.header());
   const nlohmann::json arguments = arguments_of(request);
@@ -105,6 +114,7 @@ void add_control_methods(Router* router) {
                });
   }
   add_method(router, "AddNode", handle_add_node);
+  add_method(router, "DeleteEmptyKeyspace", handle_delete_empty_keyspace);
   add_method(router, "Health", handle_health);
   add_method(router, "Metrics", handle_metrics);
 }

@@ -156,6 +156,12 @@ void prepare_keyspace(VerbCall& call) {
   call.arguments["name"] = to_utf8(decode_path(call.request.tail, "the name of the keyspace"));
 }
 
+// An older leader refuses the argument, even if it is false.
+void prepare_keyspace_deletion(VerbCall& call) {
+  prepare_keyspace(call);
+  if (call.params().boolean("if_empty", false)) call.arguments["if_empty"] = true;
+}
+
 // ---- Users, roles and service keys
 
 std::string decode_name(std::string_view segment) {
@@ -253,7 +259,7 @@ const VerbRoute kVerbRoutes[] = {
                "history_keep_ms", "history_bytes_max"},
       .prepare = prepare_keyspace}},
     {"DELETE", "/api/v1/keyspaces/{name}", "keyspace_delete", "keyspace.delete",
-     {.prepare = prepare_keyspace}},
+     {.parameters = {"if_empty"}, .prepare = prepare_keyspace_deletion}},
     {"POST", "/api/v1/cluster/move", "keyspace_move", "keyspace.move",
      {.body = {"name", "from", "to"}}},
     {"POST", "/api/v1/cluster/drain", "cluster_drain", "cluster.drain",

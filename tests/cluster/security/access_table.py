@@ -262,6 +262,7 @@ GRPC = service(
     TransferLeader=Row(MAINTAIN, fields(node_id="node1")),
     CreateKeyspace=Row(ROOT, fields(name="new")),
     UpdateKeyspace=Row(ROOT, lambda s: {"name": s.keyspace(), "keys_max": 1}),
+    DeleteEmptyKeyspace=Row(ROOT, lambda s: {"name": s.keyspace()}),
     DeleteKeyspace=Row(ROOT, lambda s: {"name": s.keyspace()}),
     GetKeyspace=Row(USER, fields(name="default")),
     ListKeyspaces=Row(USER),

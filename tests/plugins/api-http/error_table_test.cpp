@@ -172,11 +172,11 @@ class Producers {
         {"user_exists", KVS_E_CONFLICT},         {"role_exists", KVS_E_CONFLICT},
         {"root_required", KVS_E_CONFLICT},       {"rules_changed", KVS_E_CONFLICT},
         {"quota_exceeded", KVS_E_NO_SPACE},      {"namespace_not_found", KVS_E_NOT_FOUND},
-        {"keyspace_exists", KVS_E_CONFLICT},     {"keyspace_not_found", KVS_E_NOT_FOUND},
-        {"hosts_keyspaces", KVS_E_CONFLICT},     {"not_hosted", KVS_E_UNREACHABLE},
-        {"standby", KVS_E_UNSUPPORTED},          {"mirror_changed", KVS_E_CONFLICT},
-        {"mirror_diverged", KVS_E_CONFLICT},     {"mirror_running", KVS_E_CONFLICT},
-        {"corrupt_alarm", KVS_E_UNSUPPORTED}};
+        {"not_empty", KVS_E_CONFLICT},           {"keyspace_exists", KVS_E_CONFLICT},
+        {"keyspace_not_found", KVS_E_NOT_FOUND}, {"hosts_keyspaces", KVS_E_CONFLICT},
+        {"not_hosted", KVS_E_UNREACHABLE},       {"standby", KVS_E_UNSUPPORTED},
+        {"mirror_changed", KVS_E_CONFLICT},      {"mirror_diverged", KVS_E_CONFLICT},
+        {"mirror_running", KVS_E_CONFLICT},      {"corrupt_alarm", KVS_E_UNSUPPORTED}};
     for (const auto& [code, status] : rows) {
       Scripted answer = failure(status);
       answer.json = std::string(R"({"code":")") + code + "\"}";

@@ -27,6 +27,12 @@ raft::LogId mark_of(const test::MemoryData& data) {
   return {{data.applied.term}, {data.applied.index}};
 }
 
+node::ReplicaProgress progress_of(const node::Node& node) {
+  return {.keys = node.applied().stored_keys,
+          .last = node.raft().log().last(),
+          .quota_version = node.applied().quota_version};
+}
+
 }  // namespace
 
 SimNode::SimNode(World* world, Network* network, SimConfig c)
@@ -300,8 +306,7 @@ void SimNode::schedule_tick() {
       n.on_disk_space(free_bytes);
       n.tick();
     });
-    if (host_ != this)
-      host_->controller().local_replicas().on_progress(id_, {.last = raft().log().last()});
+    if (host_ != this) host_->controller().local_replicas().on_progress(id_, progress_of(node()));
     schedule_tick();
   });
 }
@@ -560,7 +565,7 @@ void SimNode::on_view(const node::NodeView& view) {
   host_->enter_later(0, [this, view](node::Node&) {
     // As in the runtime, the end of the log comes first: a recovery would take the log for empty.
     node::LocalReplicas& local = host_->controller().local_replicas();
-    if (running()) local.on_progress(id_, {.last = raft().log().last()});
+    if (running()) local.on_progress(id_, progress_of(node()));
     local.on_view(view);
   });
 }

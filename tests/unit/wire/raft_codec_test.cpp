@@ -78,6 +78,7 @@ void check_equal(const Message& a, const Message& b) {
   CHECK(a.reject == b.reject);
   CHECK(a.forced == b.forced);
   CHECK(a.space_low == b.space_low);
+  CHECK(a.is_bystander == b.is_bystander);
   CHECK(a.reverted == b.reverted);
   CHECK((a.from == b.from && a.to == b.to && a.term == b.term && a.log == b.log));
   CHECK((a.commit == b.commit && a.match == b.match && a.hint == b.hint));
@@ -209,8 +210,8 @@ TEST_CASE("another kind of frame and unknown flags are refused") {
   bytes[0] = 2;
   CHECK(decode(bytes).status().message() == "raft message: unexpected frame kind");
   bytes[0] = 1;
-  bytes[2] = 16;
-  CHECK(decode(bytes).status().message() == "raft message: flags 0x10 are unknown");
+  bytes[2] = 32;
+  CHECK(decode(bytes).status().message() == "raft message: flags 0x20 are unknown");
 }
 
 }  // namespace kvstore::wire::test::raft_codec_test

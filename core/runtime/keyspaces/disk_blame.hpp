@@ -1,0 +1,42 @@
+// Decides which replicas have filled the node's disk.  Only those must give up their history.
+//
+// They are the fewest whose recent growth explains the shortage.  If the growth of all does not
+// explain it, another program has filled the disk, and all must make room.
+//
+// Concurrency: not thread-safe.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "base/function_ref.hpp"
+
+namespace kvstore::node::runtime {
+
+class DiskBlame {
+ public:
+  using SizeOf = FunctionRef<uint64_t(const std::string& replica)>;
+
+  // Call it at least once a second.  `missing_bytes` would end the shortage; 0: there is none.
+  void update(uint64_t now_ms, const std::vector<std::string>& replicas, uint64_t missing_bytes,
+              SizeOf size_of);
+  // `replica` must have been in the last update.
+  bool is_bystander(const std::string& replica) const;
+
+ private:
+  struct Usage {
+    uint64_t bytes = 0;
+    uint64_t old_bytes = 0;  // the part that does not count as growth
+    uint64_t suspicion = 0;  // rises while it is among the causes
+    uint64_t growth() const { return bytes - old_bytes; }
+  };
+
+  void find_causes(uint64_t missing_bytes);
+
+  std::map<std::string, Usage> usage_;
+  uint64_t measured_ms_ = 0;
+};
+
+}  // namespace kvstore::node::runtime

@@ -1,0 +1,55 @@
+// Goal: a shortage is blamed on the replicas whose growth explains it.
+// Method: the test supplies the time and the sizes.
+#include "runtime/keyspaces/disk_blame.hpp"
+
+#include <doctest/doctest.h>
+
+namespace kvstore::node::runtime::disk_blame_test {
+
+struct Disk {
+  // Returns the replicas that are blamed afterwards.
+  std::string run(uint64_t seconds, uint64_t missing_mib) {
+    std::vector<std::string> names;
+    for (const auto& replica : mib) names.push_back(replica.first);
+    for (; seconds != 0; --seconds) {
+      blame.update(now_ms += 1'000, names, missing_mib << 20,
+                   [this](const std::string& name) { return mib.at(name) << 20; });
+    }
+    std::string blamed;
+    for (const std::string& name : names) blamed += blame.is_bystander(name) ? "" : name;
+    return blamed;
+  }
+
+  std::map<std::string, uint64_t> mib{{"a", 10'000}, {"b", 10}, {"c", 10}};
+  uint64_t now_ms = 0;
+  DiskBlame blame;
+};
+
+TEST_CASE_FIXTURE(Disk, "DiskBlame: growth counts, not size") {
+  CHECK(run(100, 0) == "");
+  mib["b"] += 500;
+  mib["c"] += 100;
+  CHECK(run(1, 50) == "");
+  CHECK(run(1, 50) == "b");
+  CHECK(run(1'000, 50) == "b");
+  CHECK(run(9, 550) == "b");
+  CHECK(run(1, 550) == "bc");
+  CHECK(run(10, 700) == "abc");
+  CHECK(run(1, 0) == "");
+}
+
+TEST_CASE_FIXTURE(Disk, "DiskBlame: old growth is forgotten") {
+  run(1, 0);
+  mib["b"] += 500;
+  run(3 * 24 * 3'600, 0);
+  mib["c"] += 100;
+  CHECK(run(20, 50) == "c");
+}
+
+TEST_CASE_FIXTURE(Disk, "DiskBlame: after a start on a full disk, size counts") {
+  CHECK(run(20, 50) == "a");
+  mib = {{"c", 10}};
+  CHECK(run(1, 0) == "c");  // a single replica need not wait for a measurement
+}
+
+}  // namespace kvstore::node::runtime::disk_blame_test
