@@ -4,7 +4,7 @@ kvs_library(kvstore_client_backup
   SOURCES catalog.cpp change_file.cpp destination.cpp directory.cpp rclone.cpp retention.cpp rule_changes.cpp
     store.cpp
   LINK kvstore_client_common kvstore_seal kvstore_wire)
-target_link_libraries(kvstore_client_backup PRIVATE kvstore::sdk ZLIB::ZLIB)
+target_link_libraries(kvstore_client_backup PRIVATE kvstore::sdk PkgConfig::ISAL ZLIB::ZLIB)
 kvs_optimise_lightly(kvstore_client_backup)
 
 kvs_library(kvstore_client_backup_agent PCH json

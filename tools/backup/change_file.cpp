@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <optional>
+#include <vector>
 
 #include <fmt/format.h>
-
-#define ZLIB_CONST
+#include <isa-l/igzip_lib.h>
 #include <zlib.h>
 
 #include "base/codec.hpp"
@@ -32,37 +32,41 @@ enum RecordType : uint8_t {
 };
 
 // Points the stream at all of `buffer`.
-void set_output(z_stream* stream, std::string* buffer) {
+void set_output(auto* stream, std::string* buffer) {
   stream->next_out = reinterpret_cast<uint8_t*>(buffer->data());
   stream->avail_out = static_cast<uInt>(buffer->size());
 }
 
-void set_input(z_stream* stream, Bytes bytes) {
-  stream->next_in = as_u8(bytes);
+void set_input(auto* stream, Bytes bytes) {
+  stream->next_in = const_cast<uint8_t*>(as_u8(bytes));  // neither library writes to it
   stream->avail_in = static_cast<uInt>(bytes.size());
 }
 
-Bytes output_of(const z_stream& stream, const std::string& buffer) {
+Bytes output_of(const auto& stream, const std::string& buffer) {
   return Bytes(buffer).substr(0, buffer.size() - stream.avail_out);
 }
 
 }  // namespace
 
+// ISA-L writes the zlib format several times faster than zlib does.
 struct ChangeWriter::State {
   explicit State(ScratchFile scratch) : file(std::move(scratch)) {
-    KVS_ASSERT(deflateInit(&stream, Z_BEST_SPEED) == Z_OK);
+    isal_deflate_init(&stream);
+    stream.gzip_flag = IGZIP_ZLIB;
+    stream.level = 1;
+    stream.level_buf = workspace.data();
+    stream.level_buf_size = static_cast<uint32_t>(workspace.size());
   }
-  ~State() { deflateEnd(&stream); }
 
   Status store(Bytes plaintext) {
     return file.append(encrypter ? encrypter->feed(plaintext) : plaintext);
   }
 
-  Status compress(Bytes bytes, int flush) {
+  Status compress(Bytes bytes) {
     set_input(&stream, bytes);
     do {
       set_output(&stream, &buffer);
-      KVS_ASSERT(deflate(&stream, flush) != Z_STREAM_ERROR);
+      KVS_ASSERT(isal_deflate(&stream) == COMP_OK);
       if (Status s = store(output_of(stream, buffer)); !s.ok()) return s;
     } while (stream.avail_out == 0);
     return Status();
@@ -75,14 +79,15 @@ struct ChangeWriter::State {
     Encoder(&size).u32(static_cast<uint32_t>(fields.size() + value.size()));
     for (const Bytes part : {Bytes(size), fields, value}) {
       hash.add(part);
-      if (status.ok() && !part.empty()) status = compress(part, Z_NO_FLUSH);
+      if (status.ok() && !part.empty()) status = compress(part);
     }
     return status;
   }
 
   ScratchFile file;
   std::optional<seal::FileWriter> encrypter;
-  z_stream stream{};
+  isal_zstream stream{};
+  std::vector<uint8_t> workspace = std::vector<uint8_t>(ISAL_DEF_LVL1_DEFAULT);
   std::string buffer = std::string(kPieceBytes, '\0');
   tools::Digest hash;
   Status status;  // the first error
@@ -141,7 +146,8 @@ Result<ChangeFile> ChangeWriter::finish(uint64_t last, uint64_t time_ms) {
   for (const uint64_t n : {last, time_ms, state.changes}) encoder.varint(n);
   encoder.bytes(std::exchange(state.hash, tools::Digest()).finish());
   Status status = state.add_record(trailer);
-  if (status.ok()) status = state.compress({}, Z_FINISH);
+  state.stream.end_of_stream = 1;
+  if (status.ok()) status = state.compress({});
   if (status.ok() && state.encrypter) status = state.file.append(state.encrypter->finish());
   if (!status.ok()) return status;
   return ChangeFile{state.first, last, time_ms, state.file.bytes()};
