@@ -2,6 +2,9 @@
 
 #include <utility>
 
+#include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/json.hpp>
+
 #include "codec.hpp"
 
 namespace kvstore::client {
@@ -9,6 +12,23 @@ namespace {
 
 // A change with two 1 MiB values is about 3 MiB of text.
 constexpr size_t kLineBytesMax = 16 << 20;
+
+// Decodes the value of a change, and leaves "" in its place.  The JSON parser would take many
+// times longer to read it.  If the line has any other form, returns "" and leaves it unchanged.
+std::string extract_value(std::string* line) {
+  constexpr std::string_view kField = R"(,"value":")";  // cannot occur inside a JSON string
+  const std::string_view text = *line;
+  const size_t field = text.find(kField);
+  if (field == text.npos) return {};
+  const size_t begin = field + kField.size(), end = text.find('"', begin);
+  size_t depth = 0;
+  sdk::scan_json(text.substr(0, begin), {}, [&](size_t, size_t current) { depth = current; });
+  if (depth != 1 || end == text.npos) return {};  // "prev" has a value too
+  auto value = sdk::base64_decode(text.substr(begin, end - begin));
+  if (!value) return {};
+  line->erase(begin, end - begin);
+  return std::move(*value);
+}
 
 }  // namespace
 
@@ -30,26 +50,30 @@ bool ChangeLines::feed(std::string_view bytes) {
     if (rest_.size() > kLineBytesMax) return fail("a line in the watch stream is too long");
     if (end == std::string_view::npos) return true;
     bytes.remove_prefix(end + 1);
-    const std::string line = std::exchange(rest_, {});
-    if (!line.empty() && !handle_line(line)) return false;
+    if (!rest_.empty() && !handle_line(std::exchange(rest_, {}))) return false;
   }
   return true;
 }
 
-bool ChangeLines::handle_line(const std::string& line) {
+bool ChangeLines::handle_line(std::string line) {
+  std::string value = extract_value(&line);
   const auto document = parse_object(line);
   const std::string type = document ? get_string(*document, "type") : std::string();
   is_after_progress_ = type == "progress";
-  if (type == "put" || type == "delete") return handle_change(*document);
+  if (type == "put" || type == "delete") return handle_change(*document, std::move(value));
   if (type == "progress") return handle_progress(get_number(*document, "revision"));
   if (type == "error") return handle_end(*document);
   return fail("a line in the watch stream is not a change");
 }
 
-bool ChangeLines::handle_change(const Json& line) {
+bool ChangeLines::handle_change(const Json& line, std::string value) {
   auto change = read_change(line);
   if (!change || change->revision == UINT64_MAX)
     return fail("malformed change in the watch stream");
+  if (change->kind == ChangeKind::kPut && !value.empty()) {
+    change->item.value_bytes = value.size();
+    change->item.value = std::move(value);
+  }
   // Skip changes that an earlier connection delivered.
   if (change->revision < next_) return true;
   if (change->revision == next_ && skip_ > 0) {

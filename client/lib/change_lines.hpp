@@ -39,8 +39,8 @@ class ChangeLines {
   const std::string& end_reason() const { return end_reason_; }
 
  private:
-  bool handle_line(const std::string& line);
-  bool handle_change(const Json& line);
+  bool handle_line(std::string line);
+  bool handle_change(const Json& line, std::string value);
   bool handle_progress(uint64_t revision);
   bool handle_end(const Json& line);
   bool fail(const char* what);

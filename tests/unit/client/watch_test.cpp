@@ -106,6 +106,31 @@ TEST_CASE("a response cut in the middle of a line loses and repeats nothing") {
   CHECK(server.requests()[1].query == "key=k%2F1&from_revision=3&prev=true");
 }
 
+TEST_CASE("a value is read from any valid JSON, and only from base64") {
+  const auto value_of = [](const std::string& fields) {
+    ScriptedServer server([&](const SeenRequest&) {
+      return lines(R"({"type":"put","revision":5,)" + fields + "}\n");
+    });
+    std::string value;
+    const auto end = connect({server.url()}).watch({}, [&](const Change& change) {
+      CHECK(change.item.value_bytes == change.item.value.size());
+      value = change.item.value + (change.prev ? " after " + change.prev->value : "");
+      return false;
+    });
+    return end ? value : end.error().code;
+  };
+  const std::pair<std::string, std::string> cases[] = {
+      {R"("key":"k","value":"")", ""},
+      {R"("key":"k", "value": "dg==")", "v"},
+      {R"("key":"k","value":"Pz8\/")", "???"},
+      {R"("key":"{,\"value\":\"cA==","value":"dg==")", "v"},
+      {R"("key":"k","value":"dg==","prev":{"key":"k","value":"cA=="})", "v after p"},
+      {R"("key":"k","value":null,"prev":{"key":"k","value":"cA=="})", " after p"},
+      {R"("key":"k","value":"dg=")", "malformed_response"},
+      {R"("key":"k","value":"dg==)", "malformed_response"}};
+  for (const auto& [fields, expected] : cases) CHECK(value_of(fields) == expected);
+}
+
 TEST_CASE("a silent server is abandoned for another") {
   ScriptedServer silent([](const SeenRequest&) {
     return Reply{200, "", {}, Reply::Action::kHang};
