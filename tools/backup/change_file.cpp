@@ -62,14 +62,27 @@ struct ChangeWriter::State {
     return file.append(encrypter ? encrypter->feed(plaintext) : plaintext);
   }
 
-  Status compress(Bytes bytes) {
-    set_input(&stream, bytes);
+  Status compress_pending() {
+    set_input(&stream, pending);
     do {
       set_output(&stream, &buffer);
       KVS_ASSERT(isal_deflate(&stream) == COMP_OK);
       if (Status s = store(output_of(stream, buffer)); !s.ok()) return s;
     } while (stream.avail_out == 0);
+    KVS_ASSERT(stream.avail_in == 0);
+    KVS_ASSERT(!stream.end_of_stream || stream.internal_state.state == ZSTATE_END);
+    pending.clear();
     return Status();
+  }
+
+  // Collects whole pieces, because ISA-L is much slower with small inputs.
+  void write(Bytes bytes) {
+    while (status.ok() && !bytes.empty()) {
+      const Bytes part = bytes.substr(0, kPieceBytes - pending.size());
+      pending += part;
+      bytes.remove_prefix(part.size());
+      if (pending.size() == kPieceBytes) status = compress_pending();
+    }
   }
 
   // The record consists of `fields` and `value`.
@@ -79,7 +92,7 @@ struct ChangeWriter::State {
     Encoder(&size).u32(static_cast<uint32_t>(fields.size() + value.size()));
     for (const Bytes part : {Bytes(size), fields, value}) {
       hash.add(part);
-      if (status.ok() && !part.empty()) status = compress(part);
+      write(part);
     }
     return status;
   }
@@ -88,6 +101,7 @@ struct ChangeWriter::State {
   std::optional<seal::FileWriter> encrypter;
   isal_zstream stream{};
   std::vector<uint8_t> workspace = std::vector<uint8_t>(ISAL_DEF_LVL1_DEFAULT);
+  std::string pending;  // records that are not yet compressed
   std::string buffer = std::string(kPieceBytes, '\0');
   tools::Digest hash;
   Status status;  // the first error
@@ -147,7 +161,7 @@ Result<ChangeFile> ChangeWriter::finish(uint64_t last, uint64_t time_ms) {
   encoder.bytes(std::exchange(state.hash, tools::Digest()).finish());
   Status status = state.add_record(trailer);
   state.stream.end_of_stream = 1;
-  if (status.ok()) status = state.compress({});
+  if (status.ok()) status = state.compress_pending();
   if (status.ok() && state.encrypter) status = state.file.append(state.encrypter->finish());
   if (!status.ok()) return status;
   return ChangeFile{state.first, last, time_ms, state.file.bytes()};

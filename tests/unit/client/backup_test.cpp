@@ -232,6 +232,17 @@ TEST_CASE("a change file is read in pieces of any size") {
   }
 }
 
+TEST_CASE("a change file may end anywhere near the end of a piece") {
+  std::string noise(kPieceBytes, '\0');
+  std::ranges::generate(
+      noise, [random = std::mt19937()]() mutable { return static_cast<char>(random()); });
+  for (size_t skipped = 0; skipped < 200; ++skipped) {
+    const std::vector<Change> one = {
+        {{.revision = 9, .key = "k", .version = 1, .value = Bytes(noise).substr(skipped)}}};
+    CHECK(read_file(write_file(one, nullptr), nullptr, one, 1 << 20).ok());
+  }
+}
+
 TEST_CASE("a damaged or truncated change file is never misread") {
   for (const seal::KeyPtr& key : {seal::KeyPtr(), seal::Key::random()}) {
     const std::string good = write_file(kChanges, key);
