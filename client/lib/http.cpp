@@ -114,11 +114,9 @@ Download receive_body(std::istream& in, const ValueSink& sink, const std::functi
 }
 
 // Receives an unbounded response body, delivering data as soon as it arrives.
-Download receive_stream(std::istream& in, const ValueSink& sink,
-                        const std::function<void()>& rearm) {
+Download receive_stream(std::istream& in, const ValueSink& sink) {
   std::string chunk(kChunkBytes, '\0');
   for (uint64_t total = 0;;) {
-    rearm();
     const bool some = in.peek() != std::istream::traits_type::eof();
     if (in.bad()) return Download::kLost;
     if (!some) return Download::kDone;
@@ -304,8 +302,8 @@ Exchange HttpConnection::read_response(const HttpRequest& request,
     request.on_size(static_cast<uint64_t>(response_head.getContentLength64()));
   }
   if (to_sink && request.idle_timeout.count() != 0) {
-    const Download ended = receive_stream(
-        in, request.sink, [&] { session_->set_deadline(Clock::now() + request.idle_timeout); });
+    // read_head() has set the idle timeout, which applies to each read from the socket.
+    const Download ended = receive_stream(in, request.sink);
     if (const auto* error = session_->networkException()) error->rethrow();
     result.response.headers.emplace_back("Connection", "close");
     result.end = ended == Download::kStopped ? ExchangeEnd::kSinkStopped
