@@ -27,6 +27,8 @@ constexpr uint64_t kImportValueBytesMax = uint64_t{1} << 20;
 constexpr uint64_t kSpoolBytesMax = uint64_t{1} << 30;
 // Covers the revisions that etcd creates after the dump, for example when leases expire.
 constexpr uint64_t kEtcdRevisionGap = 1'000'000;
+// The warning about flags names this many keys.
+constexpr size_t kFlaggedKeysShownMax = 100;
 constexpr const char* kEmptyInput =
     "the input is empty: check that the export succeeded and found keys";
 
@@ -234,6 +236,11 @@ class Import {
     return write(in, spool.bytes());
   }
 
+  bool is_excluded(const ImportEntry& entry) const {
+    return std::ranges::any_of(options_.excluded_prefixes,
+                               [&](const auto& prefix) { return entry.key.starts_with(prefix); });
+  }
+
   std::optional<std::string> check_count(uint64_t entries) const {
     if (entries == 0) return kEmptyInput;
     if (options_.skip <= entries) return std::nullopt;
@@ -248,7 +255,8 @@ class Import {
     ImportReader reader(in, rules_);
     auto error = reader.read([&](const ImportEntry& entry) {
       progress.update(reader.bytes());
-      const bool is_written = entry.number > options_.skip && entry.lease == 0;
+      const bool is_written =
+          entry.number > options_.skip && entry.lease == 0 && !is_excluded(entry);
       if (reader.etcd_revision() != 0 && is_written && !options_.keep_existing)
         replaced_.push_back(kKeyHash(entry.key));
       return true;
@@ -285,7 +293,12 @@ class Import {
       if (entry.number == options_.skip + 1 &&
           !raise_revision(std::max(etcd_revision_, reader.etcd_revision())))
         return false;
-      if (entry.flags != 0) ++flagged_;
+      if (is_excluded(entry)) {
+        ++excluded_;
+        return true;
+      }
+      if (entry.flags != 0 && ++flagged_ <= kFlaggedKeysShownMax)
+        flagged_keys_.push_back(entry.key);
       if (entry.lease == 0 || options_.deletes_keys) return writer_.add(entry);
       ++leased_;
       return true;
@@ -320,6 +333,7 @@ class Import {
     const char* verb = options_.deletes_keys ? "deleted" : "written";
     if (options_.format == Format::kJson) {
       Json document = {{verb, writer_.written()}, {"kept", writer_.kept()}, {"leased", leased_}};
+      if (!options_.excluded_prefixes.empty()) document["excluded"] = excluded_;
       if (options_.dry_run) document["dry_run"] = true;
       print_json(document, io_.out);
     } else {
@@ -330,6 +344,7 @@ class Import {
                 << verb;
       }
       if (options_.keep_existing) io_.out << ", " << writer_.kept() << " kept";
+      if (!options_.excluded_prefixes.empty()) io_.out << ", " << excluded_ << " excluded";
       io_.out << '\n';
     }
     if (leased_ == 1 && io_.progress) {
@@ -340,6 +355,9 @@ class Import {
     if (flagged_ != 0)
       io_.err << count_text(flagged_, "key", io_.progress)
               << " had flags, which were not imported\n";
+    for (const std::string& key : flagged_keys_) io_.err << "  " << escape(key) << '\n';
+    if (flagged_ > flagged_keys_.size())
+      io_.err << "  and " << flagged_ - flagged_keys_.size() << " more\n";
     return kExitDone;
   }
 
@@ -347,7 +365,8 @@ class Import {
   Io& io_;
   ImportWriter writer_;
   const ImportReader::Rules rules_;
-  uint64_t leased_ = 0, flagged_ = 0, etcd_revision_ = 0;
+  uint64_t leased_ = 0, excluded_ = 0, flagged_ = 0, etcd_revision_ = 0;
+  std::vector<std::string> flagged_keys_;
   KeyHashes replaced_;  // the keys that an etcd dump overwrites if they exist
 };
 
@@ -367,6 +386,12 @@ void add_import_command(CLI::App& app, Options& options) {
       ->required()
       ->type_name("PATH");
   command.add_flag("--keep-existing", options.keep_existing, "Do not overwrite existing keys");
+  command
+      .add_option("--exclude-prefix", options.excluded_prefixes,
+                  "Leave out the keys with this prefix; can be repeated")
+      ->allow_extra_args(false)
+      ->check([](const std::string& prefix) { return prefix.empty() ? "the prefix is empty" : ""; })
+      ->type_name("PREFIX");
   command.add_flag("--dry-run", options.dry_run,
                    "Only check the input, and show which keys would be written");
   command.add_flag("--allow-partial", options.force,

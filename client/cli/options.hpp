@@ -146,6 +146,7 @@ struct Options {
   std::optional<std::chrono::milliseconds> wait;  // lock; unset: no limit
   bool keep_existing = false;                     // import: do not overwrite existing keys
   bool deletes_keys = false;                      // import: the file lists keys to delete
+  std::vector<std::string> excluded_prefixes;     // import
   uint64_t skip = 0;                              // import: number of leading entries to skip
   std::string prefix;                             // delete: all keys with this prefix; namespace
   bool all = false;                               // list: as a stream; delete: every key

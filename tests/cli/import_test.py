@@ -50,3 +50,18 @@ def test_skip_beyond_the_end():
         assert "--skip 3 is beyond the last entry, which is number 2" in cli.err
         equal(cli("import - --skip 2", input=dump), "OK 0 keys written\n")
         equal(cli.revision(), 1)
+
+
+def test_excluded_prefixes_and_flags():
+    keys = ["a/1", "b/1", *(f"c/{number}" for number in range(102))]
+    export = json.dumps([{"key": key, "flags": 1, "value": "eA=="} for key in keys]).encode()
+    with server() as cli:
+        cli("import - --exclude-prefix ''", 2, input=export)
+        equal(cli("import --exclude-prefix a/ --exclude-prefix b/ -", input=export),
+              "OK 102 keys written, 2 excluded\n")
+        equal(cli.err.splitlines()[1:], [f"  {key}" for key in keys[2:102]] + ["  and 2 more"])
+        equal([item[0] for item in cli.state()], sorted(keys[2:]))
+        # The excluded keys are not replaced, so they must keep their history.
+        dump = etcd_dump(500, *(key.encode() for key in keys))
+        equal(json.loads(cli("import - --exclude-prefix c/ --format json", input=dump))["excluded"], 102)
+        assert "other keys" in cli.err, cli.err
