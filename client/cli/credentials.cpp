@@ -144,6 +144,7 @@ std::optional<client::Error> load_credentials(Options* options, Io& io) {
   if (is_local(options->command)) return std::nullopt;
   SecurityOptions& security = options->security;
   if (!security.tls_dir.empty()) security.tls = client::TlsOptions::of_directory(security.tls_dir);
+  if (!security.ca_file.empty()) security.tls.ca_file = security.ca_file;
   // A flag overrides the environment.  There, a token overrides a user, except for a new login.
   const bool wants_password =
       !security.user.empty() || !security.password_file.empty() || options->command == "auth login";

@@ -90,6 +90,10 @@ void add_security_options(CLI::App& app, SecurityOptions& security) {
       ->envname("KVSTORE_TLS")
       ->check(check_path)
       ->type_name("PATH");
+  app.add_option("--tls-ca", security.ca_file, "Trust the CAs in this file instead of ca.crt")
+      ->needs("--tls")
+      ->check(check_path)
+      ->type_name("PATH");
   CLI::Option* user =
       app.add_option("--user", security.user, "Log in as this user (or KVSTORE_USER)")
           ->check(check_auth_name)

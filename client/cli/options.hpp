@@ -30,7 +30,7 @@ enum class Format { kTable, kJson };
 
 // The global options for TLS and credentials.
 struct SecurityOptions {
-  std::string tls_dir, user, password_file, token_file;
+  std::string tls_dir, ca_file, user, password_file, token_file;
   // Set by load_credentials().
   client::TlsOptions tls;
   std::string password, token;
