@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include "common/durable_output.hpp"
+#include "set_aside.hpp"
 #include "wire/cluster_restore.hpp"
 
 namespace kvstore::cli {
@@ -188,7 +189,8 @@ Status for_each_backup(const Options& options, Io& io,
 Status restore_all_keyspaces(const Options& options, backup::Manifest manifest, Io& io,
                              PlaceKeyspace place) {
   if (Status s = skip_keyspaces(options, &manifest); !s.ok()) return s;
-  const std::filesystem::path dir = options.data_dir;
+  RestoreTarget target(options);
+  const std::filesystem::path& dir = target.path();
   const auto others = std::span(manifest).subspan(1);
   Json planned = Json::array();
   for (const backup::ManifestEntry& keyspace : others)
@@ -204,6 +206,7 @@ Status restore_all_keyspaces(const Options& options, backup::Manifest manifest, 
   // The snapshot file of `default` comes last, and completes the restore.
   if (Status s = place(manifest.front(), dir, plan, &report); !s.ok())
     return in_keyspace("default", s);
+  if (Status s = target.commit(io); !s.ok()) return s;
   report.document["restored"] = true;
   report.text += fmt::format(
       "OK {} in {}\nStart all nodes of the new cluster with --initial-members, and list this one "

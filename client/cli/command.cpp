@@ -125,9 +125,12 @@ CLI::Option* add_restore_target(CLI::App& app, Options& options) {
                           (error ? ": " + error.message() : " has no node.json"));
     options.data_dir = dir / wire::kKeyspaceRestoresName / options.as_keyspace;
   });
+  app.add_flag("--set-aside", options.restore.sets_aside,
+               "Accept the directory of a stopped node, and move its content to DIR/old-data-N");
   return app
       .add_option("--as-keyspace", options.as_keyspace,
                   "Prepare a new keyspace instead; --data-dir is then that of a running member")
+      ->excludes("--set-aside")
       ->check(check_keyspace_name)
       ->type_name("NAME");
 }

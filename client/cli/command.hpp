@@ -108,7 +108,8 @@ void add_list_prefix(CLI::App& app, Options& options);
 // Declares an optional "-- COMMAND...", which prepare_arguments() reads.
 void add_command_line(CLI::App& app, const std::string& help);
 void add_request_id(CLI::App& app, Options& options);
-// Adds --as-keyspace to a command with --data-dir, and sets the command's callback.
+// Adds --set-aside and --as-keyspace to a command with --data-dir, and sets the command's callback.
+// Returns --as-keyspace.
 CLI::Option* add_restore_target(CLI::App& app, Options& options);
 // Adds a required argument that names a user or a role.
 void add_auth_name(CLI::App& app, const std::string& name, std::string& target,
@@ -134,6 +135,7 @@ void add_level_commands(CLI::App& app, Options& options);
 void add_snapshot_commands(CLI::App& app, Options& options);
 void add_backup_commands(CLI::App& app, Options& options);
 void add_backup_restore_commands(CLI::App& backup, Options& options);
+void add_data_dir_commands(CLI::App& app, Options& options);
 void add_mirror_commands(CLI::App& app, Options& options);
 void add_auth_commands(CLI::App& app, Options& options);
 void add_user_commands(CLI::App& app, Options& options);

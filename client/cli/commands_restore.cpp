@@ -15,6 +15,7 @@
 #include "progress.hpp"
 #include "restore/keys.hpp"
 #include "restore_directory.hpp"
+#include "set_aside.hpp"
 #include "trial_restore.hpp"
 
 namespace kvstore::cli {
@@ -88,9 +89,11 @@ Status restore_moment(const Options& options, const Backups& backups, Io& io) {
   const RestorePlan plan{.revision = *revision,
                          .if_new = options.restore.if_new,
                          .is_chosen = options.restore.revision || options.restore.until_ms};
+  RestoreTarget target(options);
   const Result<std::optional<uint64_t>> keys =
-      place_moment(&reader, backups.key, options.data_dir, plan, io);
+      place_moment(&reader, backups.key, target.path(), plan, io);
   if (!keys) return keys.status();
+  if (Status s = target.commit(io); !s.ok()) return s;
   warn_of_skipped(reader, io);
   const backup::BaseFile& base = reader.chain().base;
   if (!reader.has_all_rules())
@@ -186,7 +189,7 @@ int run_backup_restore(const Options& options, client::Client& client, Io& io) {
     return print_result(options, io, {{"restored", false}},
                         "OK " + escape(options.data_dir) + " is not new: nothing was restored\n");
   }
-  if (Status s = check_data_dir(options.data_dir, options.force, options.all_keyspaces); !s.ok())
+  if (Status s = check_data_dir(options, options.all_keyspaces); !s.ok())
     return fail_locally(options, io, s.message());
   if (options.all_keyspaces) return offline<restore_whole_backup>(options, client, io);
   return with_backups<restore_moment>(options, client, io);
@@ -406,6 +409,7 @@ void add_backup_restore_commands(CLI::App& backup, Options& options) {
   add_number(restore, "--revision-gap", options.revision_gap,
              "Start N revisions above the newest one in the destination (default: 1000000000)");
   add_restore_target(restore, options)->excludes("--if-new");
+  restore.get_option("--set-aside")->excludes("--if-new");
   add_restore_of_all(restore, options)->excludes("--revision");
 
   CLI::App& exporter = add("export", with_backups<export_moment>,

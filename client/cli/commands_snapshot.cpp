@@ -15,6 +15,7 @@
 #include "progress.hpp"
 #include "restore_directory.hpp"
 #include "seal/sealed_file.hpp"
+#include "set_aside.hpp"
 #include "snapshot_convert.hpp"
 #include "wire/handshake.hpp"
 #include "wire/snapshot_file.hpp"
@@ -335,7 +336,7 @@ Status restore_whole_snapshot(const Options& options, SnapshotInput* source,
 Status run_snapshot_restore(const Options& options, Io& io) {
   const fs::path dir = options.data_dir;
   const std::string path = (dir / wire::kRestoreFileName).string();
-  if (Status s = check_data_dir(dir, options.force, /*has_keyspaces=*/true); !s.ok()) return s;
+  if (Status s = check_data_dir(options, /*has_keyspaces=*/true); !s.ok()) return s;
   const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return key.status();
   Result<SnapshotInput> source = SnapshotInput::open(options, *key, io, /*is_read_twice=*/true);
@@ -343,11 +344,13 @@ Status run_snapshot_restore(const Options& options, Io& io) {
   if (source->needs_selection() && options.as_keyspace.empty())
     return restore_whole_snapshot(options, &*source, *key, io);
   if (options.all_keyspaces) return source->named(invalid("it was saved without --all-keyspaces"));
-  if (Status s = check_data_dir(dir, options.force, /*has_keyspaces=*/false); !s.ok()) return s;
+  if (Status s = check_data_dir(options, /*has_keyspaces=*/false); !s.ok()) return s;
   if (source->is_etcd()) return restore_etcd_file(options, *source, *key, io);
   SnapshotFileReader reader;
-  const Result<uint64_t> revision = place_snapshot(options, &*source, *key, dir, {}, &reader, io);
+  RestoreTarget target(options);
+  const auto revision = place_snapshot(options, &*source, *key, target.path(), {}, &reader, io);
   if (!revision) return revision.status();
+  if (Status s = target.commit(io); !s.ok()) return s;
   if (options.format == Format::kJson) {
     Json document = document_of(reader);
     document["path"] = path;

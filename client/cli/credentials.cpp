@@ -40,6 +40,7 @@ std::string without_final_cr(std::string text) {
 bool is_local(const std::string& command) {
   return command.starts_with("cert ") || command == "audit" || command == "snapshot status" ||
          command == "snapshot restore" || command == "snapshot convert" ||
+         command.starts_with("data-dir ") ||
          (command.starts_with("backup ") && command != "backup run");
 }
 

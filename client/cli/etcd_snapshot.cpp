@@ -8,6 +8,7 @@
 #include "json_out.hpp"
 #include "progress.hpp"
 #include "restore_directory.hpp"
+#include "set_aside.hpp"
 #include "wire/snapshot_file.hpp"
 
 namespace kvstore::cli {
@@ -88,9 +89,11 @@ Status restore_etcd_file(const Options& options, const SnapshotInput& source,
   const std::filesystem::path dir = options.data_dir;
   const Result<uint64_t> revision =
       options.revision_gap ? new_revision(options, summary.revision) : summary.revision;
+  RestoreTarget target(options);
   const Status placed =
-      revision ? place_etcd_state(&*state, key, dir, *revision, io) : revision.status();
+      revision ? place_etcd_state(&*state, key, target.path(), *revision, io) : revision.status();
   if (!placed.ok()) return placed;
+  if (Status s = target.commit(io); !s.ok()) return s;
   const std::string path = dir / wire::kRestoreFileName;
   if (options.format == Format::kJson) {
     Json document = etcd_document(*state);

@@ -69,6 +69,7 @@ constexpr const char* kExamples[] = {
     "backup restore --from /srv/backups --until 2h --data-dir data/node1",
     "backup export --from /srv/backups --prefix config/ --revision 42",
     "backup deletions --from /srv/backups --prefix config/",
+    "data-dir set-aside /var/lib/kvstore",
     "mirror run --from east:8081 --to west:8081",
     "mirror status --to west:8081",
     "mirror verify --from east:8081 --to west:8081",

@@ -252,6 +252,7 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   add_level_commands(app, options);
   add_snapshot_commands(app, options);
   add_backup_commands(app, options);
+  add_data_dir_commands(app, options);
   add_mirror_commands(app, options);
   add_auth_commands(app, options);
   add_user_commands(app, options);

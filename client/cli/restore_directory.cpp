@@ -14,6 +14,7 @@
 #include "progress.hpp"
 #include "restore/keys.hpp"
 #include "seal/sealed_file.hpp"
+#include "set_aside.hpp"
 #include "wire/cluster_restore.hpp"
 #include "wire/etcd_guard.hpp"
 #include "wire/replay_file.hpp"
@@ -143,22 +144,24 @@ bool is_data_dir_used(const std::filesystem::path& dir) {
   return exists(dir / "node.json", ignored) || exists(dir / wire::kRestoreFileName, ignored);
 }
 
-Status check_data_dir(const std::filesystem::path& dir, bool force, bool has_keyspaces) {
+Status check_data_dir(const Options& options, bool has_keyspaces) {
+  const std::filesystem::path dir = options.data_dir;
   std::error_code error;
   if (!exists(dir, error) && !error) return Status();
+  if (options.restore.sets_aside) return check_can_empty(dir);
   if (exists(dir / "node.json", error)) {
     return invalid(dir.string() +
                    " already belongs to a cluster: restore into an empty directory, or pass "
-                   "--as-keyspace NAME");
+                   "--as-keyspace NAME or --set-aside");
   }
   for (std::filesystem::directory_iterator it(dir, error), end; !error && it != end;
        it.increment(error)) {
     const std::string name = it->path().filename().string();
-    if (name == wire::kRestoreFileName && !force) {
+    if (name == wire::kRestoreFileName && !options.force) {
       return invalid(it->path().string() +
                      " already exists and is ready to be restored; use --force to replace it");
     }
-    if (name == "LOCK" || name == "lost+found" || wire::is_restore_file(name)) continue;
+    if (is_in_empty_data_dir(name) || wire::is_restore_file(name)) continue;
     // Without a plan, the folder is not from this command, which would delete it.
     if (has_keyspaces && name == wire::kKeyspaceRestoresName &&
         exists(dir / wire::kRestorePlanName, error))

@@ -15,8 +15,8 @@ namespace kvstore::cli {
 
 // Returns true if the directory belongs to a node, or holds a complete restore.
 bool is_data_dir_used(const std::filesystem::path& dir);
-// Checks that `dir` can be restored into.  Ignores files left by an interrupted restore.
-Status check_data_dir(const std::filesystem::path& dir, bool force, bool has_keyspaces);
+// Checks that --data-dir can be restored into.  Ignores files left by an interrupted restore.
+Status check_data_dir(const Options& options, bool has_keyspaces);
 
 // Returns the first revision of the new cluster.  `newest` is the newest revision of the old one.
 Result<uint64_t> new_revision(const Options& options, uint64_t newest);

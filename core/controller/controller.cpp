@@ -7,6 +7,7 @@
 
 #include "base/log.hpp"
 #include "controller/members/handshake_check.hpp"
+#include "wire/old_data.hpp"
 
 namespace kvstore::node {
 
@@ -167,9 +168,10 @@ void Controller::check_health(Report report) const {
 
 Supervisor::Advice Controller::advice() const {
   return {.removed = fmt::format("'{}' was removed from the cluster: to rejoin, empty its data "
-                                 "directory and add it again",
-                                 ctx_.identity().name),
-          .reverted = "remove it, empty its data directory and add it again",
+                                 "directory and add it again{}",
+                                 ctx_.identity().name, wire::kHowToEmpty),
+          .reverted = fmt::format("remove it, empty its data directory and add it again{}",
+                                  wire::kHowToEmpty),
           .lost_quorum = "'Recovering from a lost quorum' in docs/disaster-recovery.md"};
 }
 

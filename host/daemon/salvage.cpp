@@ -17,6 +17,7 @@
 #include "runtime/data_dir/identity_file.hpp"
 #include "runtime/server.hpp"
 #include "seal/sealed_file.hpp"
+#include "wire/old_data.hpp"
 
 namespace kvstore::host {
 namespace {
@@ -73,7 +74,7 @@ Status copy_node(const fs::path& from, const fs::path& to, const SalvageRequest&
     const fs::path name = entry.path().filename();
     if (name == "replicas") {
       copy_replicas(entry, to / name, request.keyspace);
-    } else if (!skipped.contains(name)) {
+    } else if (!skipped.contains(name) && !name.string().starts_with(wire::kOldDataPrefix)) {
       copy_tree(entry, to / name);
     }
   }

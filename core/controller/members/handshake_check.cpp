@@ -5,6 +5,8 @@
 
 #include <fmt/format.h>
 
+#include "wire/old_data.hpp"
+
 namespace kvstore::node {
 
 namespace {
@@ -113,8 +115,8 @@ Status validate_handshake(const Identity& self, const Membership& membership,
   if (!self.joined()) return Status();
   if (membership.is_removed(id)) {
     return {Code::kClosed,
-            fmt::format("'{}' {}: to rejoin, empty its data directory and add it again",
-                        remote.name, kWasRemoved)};
+            fmt::format("'{}' {}: to rejoin, empty its data directory and add it again{}",
+                        remote.name, kWasRemoved, wire::kHowToEmpty)};
   }
   // A lagging node may not know every member yet, so accept any node of the same cluster. Raft
   // still checks the term of every message.

@@ -10,6 +10,7 @@
 #include "node/json_fields.hpp"
 #include "node/members/voter_check.hpp"
 #include "node/requests/level_check.hpp"
+#include "wire/old_data.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -26,8 +27,8 @@ void refuse(Control* control, const std::string& message) {
 Status changes_kind(const MemberInfo& member) {
   return {Code::kConflict,
           fmt::format("'{}' is {}a host-only node: to change that, remove it, empty its data "
-                      "directory and add it again",
-                      member.name, member.host_only ? "" : "not ")};
+                      "directory and add it again{}",
+                      member.name, member.host_only ? "" : "not ", wire::kHowToEmpty)};
 }
 
 Status hosts_keyspaces(const std::string& name, size_t replicas) {

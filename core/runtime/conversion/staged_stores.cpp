@@ -8,6 +8,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include "base/mount_point.hpp"
 #include "runtime/data_dir/storage_directory.hpp"
 #include "runtime/keyspaces/replica_files.hpp"
 
@@ -73,11 +74,7 @@ Status mark_verified(const std::string& replica_folder, raft::NodeId node) {
 }
 
 Status check_replaceable(const std::string& store) {
-  // Linux compares the mounts before it looks for the file.  st_dev would miss a bind mount.
-  const bool is_mounted =
-      std::rename((store + "/.absent").c_str(), (store + ".absent").c_str()) != 0 && errno == EXDEV;
-  std::error_code ignored;
-  if (!is_mounted && !std::filesystem::is_symlink(store, ignored)) return Status();
+  if (!is_mount_point_or_link(store)) return Status();
   return invalid(store + " is a mount point or a symbolic link: make it an ordinary folder first");
 }
 

@@ -13,6 +13,7 @@
 #include "base/log.hpp"
 #include "runtime/data_dir/durable_file.hpp"
 #include "runtime/data_dir/identity_file.hpp"
+#include "wire/old_data.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
@@ -132,8 +133,8 @@ Status check_not_damaged(const std::string& data_dir, bool salvages) {
   if (can_salvage && std::ranges::count(*causes, kSalvagedText) != 0) {
     return {Code::kCorrupt,
             fmt::format("{0} cannot rejoin its cluster, because {1}. To save a snapshot, create "
-                        "{0}/SALVAGE again; to reuse the node, empty the directory",
-                        data_dir, kSalvagedText),
+                        "{0}/SALVAGE again; to reuse the node, empty the directory{2}",
+                        data_dir, kSalvagedText, wire::kHowToEmpty),
             Reason::kMarkedDamaged};
   }
   const std::string& why = can_salvage ? causes->front() : *of_node;
@@ -164,9 +165,9 @@ std::string rebuild_advice(const std::string& data_dir) {
           : "";
   return fmt::format(
       "{}to rebuild the node from its peers, remove it from the cluster (DELETE "
-      "/api/v1/cluster/nodes/NAME), empty {} and add it again. Keep a copy of the directory until "
-      "you have checked that the other members have all data",
-      first, data_dir);
+      "/api/v1/cluster/nodes/NAME), empty {} and add it again{}. Keep a copy of the directory "
+      "until you have checked that the other members have all data",
+      first, data_dir, wire::kHowToEmpty);
 }
 
 }  // namespace kvstore::node::runtime

@@ -25,8 +25,8 @@ Status check_not_of_etcd(const std::string& data_dir, bool allows_both) {
     return {Code::kIncompatible,
             fmt::format("{0} is a data directory of etcd, and was left unchanged. To migrate it, "
                         "run 'etcdctl snapshot save FILE' once, and stop all members. On each, "
-                        "move the folder 'member' away, and run 'kvstore-client snapshot restore "
-                        "FILE --data-dir {0}'. See 'In place' in docs/from-etcd.md",
+                        "run 'kvstore-client snapshot restore FILE --data-dir {0} --set-aside'. "
+                        "See 'In place' in docs/from-etcd.md",
                         data_dir)};
   }
   if (allows_both) return Status();

@@ -12,6 +12,9 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 #include <sys/file.h>
+#include <unistd.h>
+
+#include "wire/old_data.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
@@ -52,6 +55,19 @@ Result<IdentityFile> parse(const json& j) {
     std::copy(uuid.begin(), uuid.end(), out.cluster.begin());
   }
   return out;
+}
+
+// Until a restore has moved any of a node's files, the node can still start.
+Status check_not_half_emptied(const std::string& data_dir) {
+  const auto has = [&](const char* name) {
+    return ::access((data_dir + '/' + name).c_str(), F_OK) == 0;
+  };
+  if (!has(wire::kPartialOldDataName) && (has(kIdentityName) || !has(wire::kNewDataName)))
+    return Status();
+  return invalid(
+      fmt::format("'kvstore-client data-dir set-aside' or a restore with --set-aside did not "
+                  "finish in {}: run it again",
+                  data_dir));
 }
 
 }  // namespace
@@ -119,7 +135,10 @@ Result<DataDirLock> DataDirLock::acquire(const std::string& data_dir) {
   DataDirLock lock;
   lock.file_ = File(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
   if (lock.file_.fd < 0) return io_error("cannot write to the data directory:", path);
-  if (::flock(lock.file_.fd, LOCK_EX | LOCK_NB) == 0) return lock;
+  if (::flock(lock.file_.fd, LOCK_EX | LOCK_NB) == 0) {
+    if (Status s = check_not_half_emptied(data_dir); !s.ok()) return s;
+    return lock;
+  }
   if (errno != EWOULDBLOCK) return io_error("cannot lock", path);
   return Status(Code::kBusy,
                 fmt::format("another process is using the data directory {}", data_dir));

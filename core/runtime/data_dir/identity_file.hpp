@@ -50,7 +50,7 @@ wire::ClusterId make_cluster_id();
 class DataDirLock {
  public:
   // Fails like io_error() if the directory cannot be created or written; BUSY if another process
-  // holds the lock.
+  // holds the lock; INVALID if its content was only partly set aside.
   static Result<DataDirLock> acquire(const std::string& data_dir);
 
  private:

@@ -11,6 +11,7 @@
 #include "base/log.hpp"
 #include "runtime/data_dir/damage_mark.hpp"
 #include "runtime/data_dir/durable_file.hpp"
+#include "wire/old_data.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
@@ -60,11 +61,11 @@ Result<std::string> read_wrapped_keys(const std::string& path) {
 Status encryption_differs(const std::string& data_dir, bool is_sealed) {
   return {Code::kIncompatible,
           fmt::format("the data in {} is {}; or, to turn encryption {}, remove the node from the "
-                      "cluster, empty the directory and add it again",
+                      "cluster, empty the directory and add it again{}",
                       data_dir,
                       is_sealed ? "encrypted: set encryption.key to its master key"
                                 : "not encrypted: remove encryption.key",
-                      is_sealed ? "off" : "on")};
+                      is_sealed ? "off" : "on", wire::kHowToEmpty)};
 }
 
 }  // namespace

@@ -4,6 +4,8 @@
 
 #include <fmt/format.h>
 
+#include "wire/old_data.hpp"
+
 namespace kvstore::node::runtime {
 
 Status with_role(const char* role, const PluginUse& plugin, const Status& status) {
@@ -33,8 +35,9 @@ Status check_feature_level(const ReplicaOptions& options, const IdentityFile& kn
 }
 
 Status lacks_identity(const std::string& data_dir) {
-  return invalid(fmt::format(
-      "{} contains data but no node.json: restore that file, or empty the directory", data_dir));
+  return invalid(
+      fmt::format("{} contains data but no node.json: restore that file, or empty the directory{}",
+                  data_dir, wire::kHowToEmpty));
 }
 
 Status check_stores_are_new(const std::string& data_dir, const plugin::LogStore& log_store,

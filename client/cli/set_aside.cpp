@@ -1,0 +1,171 @@
+#include "set_aside.hpp"
+
+#include <algorithm>
+#include <vector>
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "base/mount_point.hpp"
+#include "command.hpp"
+#include "common/durable_output.hpp"
+#include "display.hpp"
+#include "json_out.hpp"
+#include "wire/old_data.hpp"
+#include "wire/snapshot_file.hpp"
+
+namespace kvstore::cli {
+namespace {
+
+namespace fs = std::filesystem;
+
+bool has_entry(const fs::path& dir, const std::string& name) {
+  std::error_code ignored;
+  return fs::exists(dir / name, ignored);
+}
+
+Result<std::vector<std::string>> content_names(const fs::path& dir) {
+  std::vector<std::string> names;
+  std::error_code error;
+  for (fs::directory_iterator it(dir, error), end; !error && it != end; it.increment(error)) {
+    if (!is_in_empty_data_dir(it->path().filename())) names.push_back(it->path().filename());
+  }
+  if (error) return Status(Code::kIo, dir.string() + ": " + error.message());
+  return names;
+}
+
+Status move_entries(const std::vector<std::string>& names, const fs::path& from,
+                    const fs::path& to) {
+  for (const std::string& name : names) {
+    if (has_entry(to, name)) return invalid((to / name).string() + " already exists: rename it");
+    if (std::rename((from / name).c_str(), (to / name).c_str()) != 0)
+      return tools::file_error(from / name);
+  }
+  if (Status s = tools::sync_folder(to); !s.ok()) return s;
+  return tools::sync_folder(from);
+}
+
+// A damaged directory may lack any file.  node.json alone could be a configuration file.
+bool is_data_dir(const fs::path& dir, const std::vector<std::string>& names) {
+  const auto has = [&](const char* name) { return has_entry(dir, name); };
+  const auto signs = {"log/ENGINE", "state/ENGINE",     "member/snap",
+                      "member/wal", wire::kNewDataName, wire::kPartialOldDataName};
+  return std::ranges::any_of(signs, has) || (has("node.json") && has("LOCK")) ||
+         (has(wire::kRestorePlanName) && has("member")) ||
+         std::ranges::all_of(names, wire::is_restore_file);
+}
+
+// The files of a data directory, and the locks that keep its server from starting.
+struct LockedContent {
+  std::vector<std::string> names;
+  std::vector<tools::Descriptor> locks;
+};
+
+Result<LockedContent> lock_content(const fs::path& dir) {
+  LockedContent content;
+  // The locks of this command, a node, its stores and etcd.
+  for (const std::string name : {".", "LOCK", "log", "state", "member/snap/db"}) {
+    const fs::path path = dir / name;
+    const int mode = name == "." ? LOCK_EX : LOCK_SH;  // a restore may be reading etcd's database
+    const int fd = content.locks.emplace_back(::open(path.c_str(), O_RDONLY | O_CLOEXEC)).get();
+    if (fd < 0 ? errno == ENOENT || errno == ENOTDIR : ::flock(fd, mode | LOCK_NB) == 0) continue;
+    if (errno != EWOULDBLOCK) return tools::file_error(path);
+    return Status(Code::kBusy, "another process is using " + dir.string() + ": stop it first");
+  }
+  Result<std::vector<std::string>> names = content_names(dir);
+  if (!names) return names.status();
+  if (!is_data_dir(dir, *names))
+    return invalid(dir.string() + " is not a data directory of kvstore or etcd: check the path");
+  for (const std::string& name : *names) {
+    if (!is_mount_point_or_link(dir / name)) continue;
+    return invalid((dir / name).string() +
+                   " is a mount point or a symbolic link: unmount it or remove the link first");
+  }
+  content.names = std::move(*names);
+  return content;
+}
+
+// Returns the new folder, or "" if there was nothing to move.
+Result<std::string> set_aside(const fs::path& dir, std::vector<std::string> names) {
+  if (names.empty()) return std::string();
+  const fs::path partial = dir / wire::kPartialOldDataName;
+  std::erase(names, wire::kPartialOldDataName);
+  if (Status s = tools::make_folders(partial); !s.ok()) return s;
+  if (Status s = move_entries(names, dir, partial); !s.ok()) return s;
+  std::string name;
+  for (int number = 1; name.empty() || has_entry(dir, name); ++number)
+    name = wire::kOldDataPrefix + std::to_string(number);
+  if (std::rename(partial.c_str(), (dir / name).c_str()) != 0) return tools::file_error(partial);
+  if (Status s = tools::sync_folder(dir); !s.ok()) return s;
+  return (dir / name).string();
+}
+
+Status run_set_aside(const Options& options, Io& io) {
+  const Result<LockedContent> content = lock_content(options.data_dir);
+  if (!content) return content.status();
+  const Result<std::string> folder = set_aside(options.data_dir, content->names);
+  if (!folder) return folder.status();
+  if (folder->empty()) {
+    print_result(options, io, {{"path", nullptr}},
+                 "OK " + escape(options.data_dir) + " is already empty\n");
+  } else {
+    print_result(options, io, {{"path", *folder}},
+                 "OK the old files are in " + escape(*folder) + '\n');
+  }
+  return Status();
+}
+
+}  // namespace
+
+bool is_in_empty_data_dir(const std::string& name) {
+  return name == "LOCK" || name == "lost+found" || name.starts_with(wire::kOldDataPrefix);
+}
+
+Status check_can_empty(const fs::path& dir) {
+  return lock_content(dir).status();
+}
+
+RestoreTarget::RestoreTarget(const Options& options)
+    : data_dir_(options.data_dir), path_(data_dir_) {
+  std::error_code ignored;
+  if (!options.restore.sets_aside || !fs::exists(data_dir_, ignored)) return;
+  path_ /= wire::kNewDataName;
+  is_temporary_ = true;
+  fs::remove_all(path_, ignored);  // left by an interrupted restore
+}
+
+RestoreTarget::~RestoreTarget() {
+  std::error_code ignored;
+  if (is_temporary_) fs::remove_all(path_, ignored);
+}
+
+Status RestoreTarget::commit(Io& io) {
+  if (!is_temporary_) return Status();
+  Result<std::vector<std::string>> restored = content_names(path_);
+  if (!restored) return restored.status();
+  Result<LockedContent> content = lock_content(data_dir_);
+  if (!content) return content.status();
+  is_temporary_ = false;  // after an error, the folder keeps the server from starting empty
+  std::erase(content->names, wire::kNewDataName);
+  const Result<std::string> folder = set_aside(data_dir_, content->names);
+  if (!folder) return folder.status();
+  if (!folder->empty()) io.err << "The old files are in " << escape(*folder) << ".\n";
+  // The snapshot file comes last, because it marks a restore as complete.
+  std::erase(*restored, wire::kRestoreFileName);
+  if (Status s = move_entries(*restored, path_, data_dir_); !s.ok()) return s;
+  if (Status s = move_entries({wire::kRestoreFileName}, path_, data_dir_); !s.ok()) return s;
+  return ::rmdir(path_.c_str()) == 0 ? tools::sync_folder(data_dir_) : tools::file_error(path_);
+}
+
+void add_data_dir_commands(CLI::App& app, Options& options) {
+  CLI::App& group = add_group(app, "data-dir", "Empty the data directory of a stopped node");
+  CLI::App& command = add_command(group, options, "set-aside", offline<run_set_aside>,
+                                  "Move the content of DIR to DIR/old-data-N (offline)");
+  command.add_option("DIR", options.data_dir, "A data directory of kvstore or etcd")
+      ->required()
+      ->type_name("");
+  command.callback([&options] { require(!options.data_dir.empty(), "DIR is empty"); });
+}
+
+}  // namespace kvstore::cli

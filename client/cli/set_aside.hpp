@@ -1,0 +1,38 @@
+// Empties the data directory of a stopped node without deleting anything.  The files move to a
+// folder inside it, because the directory may be a mount point.  See wire/old_data.hpp.
+#pragma once
+
+#include <filesystem>
+#include <string>
+
+#include "base/status.hpp"
+#include "options.hpp"
+
+namespace kvstore::cli {
+
+// Returns true if a data directory counts as empty despite an entry of this name.
+bool is_in_empty_data_dir(const std::string& name);
+
+// Checks that `dir` is empty or belongs to a stopped kvstore or etcd, and that its files can move.
+Status check_can_empty(const std::filesystem::path& dir);
+
+// The place for the files of a restore.  With --set-aside, it is a temporary folder, so that an
+// invalid backup leaves the data directory as it was.  Otherwise it is the data directory.
+class RestoreTarget {
+ public:
+  explicit RestoreTarget(const Options& options);
+  RestoreTarget(const RestoreTarget&) = delete;
+  ~RestoreTarget();
+
+  // The folder may not exist yet.
+  const std::filesystem::path& path() const { return path_; }
+  // Call it when all files are written.  Puts them in the place of the former content.
+  Status commit(Io& io);
+
+ private:
+  const std::filesystem::path data_dir_;
+  std::filesystem::path path_;
+  bool is_temporary_ = false;
+};
+
+}  // namespace kvstore::cli
