@@ -299,8 +299,7 @@ Result<uint64_t> place_snapshot(const Options& options, SnapshotInput* source,
   plan.fingerprint = first.fingerprint();
   plan.revision = *revision;
   if (Status s = write_plan(dir, plan); !s.ok()) return s;
-  const std::string path = (dir / wire::kRestoreFileName).string();
-  tools::DurableOutput copy(path, path + ".tmp");
+  tools::DurableOutput copy = restore_output(dir, wire::kRestoreFileName);
   if (Status s = copy.open(); !s.ok()) return s;
   const auto write = [&](std::string_view bytes) { return copy.write(bytes); };
   if (Status s = source->read(key, &progress, reader, write); !s.ok()) return s;

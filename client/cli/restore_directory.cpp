@@ -8,7 +8,6 @@
 
 #include "auth_request.hpp"
 #include "base/crc32c.hpp"
-#include "common/durable_output.hpp"
 #include "display.hpp"
 #include "json_out.hpp"
 #include "progress.hpp"
@@ -23,11 +22,6 @@ namespace kvstore::cli {
 namespace {
 
 constexpr size_t kReplayBufferBytes = 256 << 10;
-
-tools::DurableOutput restore_output(const std::filesystem::path& dir, const char* name) {
-  const std::string path = (dir / name).string();
-  return {path, path + ".tmp"};
-}
 
 // Writes wire::kRestoreChangesName.  Lifecycle: open(), add() each change, commit().
 class ReplayOutput {
@@ -138,6 +132,15 @@ Status write_small_file(const std::filesystem::path& dir, const char* name, Byte
 }
 
 }  // namespace
+
+// The ballast of a node has half the size of its reserve.
+tools::DurableOutput restore_output(const std::filesystem::path& dir, const char* name) {
+  const std::string path = (dir / name).string();
+  std::error_code error;
+  const uint64_t ballast_bytes = file_size(dir / "../../ballast", error);
+  const bool is_in_node = !error && dir.parent_path().filename() == wire::kKeyspaceRestoresName;
+  return {path, path + ".tmp", is_in_node ? 2 * ballast_bytes : 0};
+}
 
 bool is_data_dir_used(const std::filesystem::path& dir) {
   std::error_code ignored;  // check_data_dir() reports an unreadable directory

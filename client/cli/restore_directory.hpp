@@ -7,11 +7,15 @@
 #include <optional>
 
 #include "base/status.hpp"
+#include "common/durable_output.hpp"
 #include "etcd/state.hpp"
 #include "options.hpp"
 #include "restore/moment.hpp"
 
 namespace kvstore::cli {
+
+// Returns a file of a restore.  That of a new keyspace stays out of the disk reserve of its node.
+tools::DurableOutput restore_output(const std::filesystem::path& dir, const char* name);
 
 // Returns true if the directory belongs to a node, or holds a complete restore.
 bool is_data_dir_used(const std::filesystem::path& dir);

@@ -8,7 +8,7 @@ import os
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import MIB, Cluster, equal, wait_for
-from spaces import client, create, encrypted_node, fill_small_disk, ok, request, use_small_disk
+from spaces import client, create, encrypted_node, fill_small_disk, ok, request, small_disk, use_small_disk
 
 NAMES = [f"ks{number}" for number in range(16)]
 
@@ -97,3 +97,17 @@ def test_a_long_log_is_not_copied():
         client(old, "keyspace", "move", "events", old.name, new.name, "--wait")
         stored = sum(len(file.read_bytes().rstrip(b"\0")) for file in new.data_dir.glob("replicas/*/log/*/*"))
         assert stored < MIB, stored
+
+
+def test_a_staged_restore_spares_the_reserve():
+    cluster = Cluster()
+    node, file = cluster[0], cluster.dir / "snapshot"
+    use_small_disk(node)
+    with cluster:
+        assert all(put(node, "default", number) for number in range(100))
+        client(node, "snapshot", "save", file)
+        restore = "snapshot", "restore", file, "--data-dir", small_disk(node), "--as-keyspace=copy"
+        filler = fill_small_disk(node, 295)
+        assert "reserve of 256 MiB" in client(node, *restore, code=5)
+        filler.unlink()
+        client(node, *restore)

@@ -5,6 +5,7 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/sync_directory.hpp"
@@ -22,8 +23,8 @@ Status make_folders(const std::filesystem::path& folder) {
   return sync_folder(folder.parent_path());
 }
 
-DurableOutput::DurableOutput(std::string path, std::string temporary)
-    : path_(std::move(path)), temporary_(std::move(temporary)) {}
+DurableOutput::DurableOutput(std::string path, std::string temporary, uint64_t reserve_bytes)
+    : path_(std::move(path)), temporary_(std::move(temporary)), reserve_bytes_(reserve_bytes) {}
 
 DurableOutput::DurableOutput(const std::string& path)
     : DurableOutput(path, path + "." + std::to_string(::getpid()) + ".part") {}
@@ -36,6 +37,18 @@ Status DurableOutput::open() {
   fd_ = Descriptor(::open(temporary_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
   if (fd_.get() < 0 || ::fchmod(fd_.get(), 0600) != 0) return file_error(temporary_);
   return Status();
+}
+
+Status DurableOutput::write(Bytes bytes) {
+  struct statvfs disk {};
+  if (reserve_bytes_ != 0 && ::fstatvfs(fd_.get(), &disk) == 0 &&
+      uint64_t{disk.f_bavail} * disk.f_frsize <
+          reserve_bytes_ + reserve_bytes_ / 8 + bytes.size()) {
+    return {Code::kNoSpace, path_ + " does not fit above the node's disk reserve of " +
+                                std::to_string(reserve_bytes_ >> 20) +
+                                " MiB: add disk space, or use another node"};
+  }
+  return write_all(fd_.get(), temporary_, bytes);
 }
 
 Status DurableOutput::restart(uint64_t kept_bytes) {

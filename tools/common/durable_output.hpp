@@ -13,13 +13,14 @@ namespace kvstore::tools {
 class DurableOutput {
  public:
   // `temporary` must be in the same directory as `path`.  It is overwritten if it exists.
-  DurableOutput(std::string path, std::string temporary);
+  // Writes fail before they take the disk reserve of a node, which has `reserve_bytes`.
+  DurableOutput(std::string path, std::string temporary, uint64_t reserve_bytes = 0);
   // The temporary file is PATH.PID.part.
   explicit DurableOutput(const std::string& path);
   ~DurableOutput();
 
   Status open();
-  Status write(Bytes bytes) { return write_all(fd_.get(), temporary_, bytes); }
+  Status write(Bytes bytes);
   // Discards everything after the first `kept_bytes`.
   Status restart(uint64_t kept_bytes = 0);
   // Syncs and renames the file.  Unless `replace` is true, fails if `path` exists.
@@ -27,6 +28,7 @@ class DurableOutput {
 
  private:
   const std::string path_, temporary_;
+  const uint64_t reserve_bytes_;
   Descriptor fd_;
   bool committed_ = false;
 };
