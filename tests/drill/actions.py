@@ -6,6 +6,7 @@ import json
 import random
 import time
 
+from deployment import offers
 from promises import check_restore, claims
 from recovery import BULK_PREFIX, repair, restore_keyspace
 from routes.api import encode
@@ -32,7 +33,7 @@ def recreate(cluster, name, replicas):
 
 def _start_moves(cluster, *command):
     flags = ["--wait"] if cluster.features.waits else []
-    if flags and cluster.offers("--give-up-after", *command[:2]):
+    if flags and offers("--give-up-after", *command[:2]):
         flags.append("--give-up-after=5s")  # the faults last until the command ends
     return cluster.attempt(*command, *flags)
 

@@ -1,14 +1,17 @@
 """The cluster under test: its processes and disks, its operator's commands, and the findings."""
 import contextlib
+import functools
 import json
+import os
 import shutil
 import subprocess
 import tempfile
+import threading
 import time
 from pathlib import Path
 
 from backup.agent import CLIENT, new_key
-from harness import TIMEOUT, Cluster, Node, wait_for
+from harness import TIMEOUT, Cluster, Node
 from harness.pki import Pki
 from keyspaces.spaces import REPAIRS
 
@@ -19,6 +22,17 @@ RECOVERY_SECONDS = 4 * TIMEOUT
 ROLES = {"voter": [], "learner": ["--learner"], "host": ["--host-only"]}
 ENGINES = {"default": {}, "leveldb": {"storage.plugin": "storage-leveldb"},
            "sqlite": {"storage.plugin": "storage-sqlite"}}
+
+
+@functools.cache
+def offers(word, *command):
+    """Returns false if the programs are too old to have this option or subcommand."""
+    return word in subprocess.run([CLIENT, *command, "--help"], capture_output=True, text=True).stdout.split()
+
+
+def stretched(seconds):
+    """Extends a time limit while more than four threads compete for each core."""
+    return seconds * max(1, os.getloadavg()[0] / (4 * os.cpu_count()))
 
 
 class Stuck(Exception):
@@ -40,7 +54,6 @@ class Deployment(Cluster):
         self.leaving = set()  # members whose removal may or may not take effect
         self.wiped = set()  # members that must be rebuilt
         self.rotten = set()  # nodes that have used up their repair of the day
-        self.starting = None  # the node that does not listen yet
         self.ledgers = {}  # by name, for the keyspaces that certainly exist
         self.broken = {}  # the first evidence against each promise, by its number
         while len(self.nodes) < NODES_MAX:
@@ -48,6 +61,7 @@ class Deployment(Cluster):
         engines = features.engines.split(",")
         for number, node in enumerate(self.nodes):
             node.disk, node.data_dir = node.data_dir, node.data_dir / "data"
+            node.starting = threading.Event()  # set until it listens
             node.settings |= ENGINES[engines[number % len(engines)]]
             if features.repairs:
                 node.settings |= REPAIRS
@@ -76,17 +90,20 @@ class Deployment(Cluster):
 
     def expect(self, promise, what, condition):
         """Returns the first true result of `condition`, or ends the run."""
-        try:
-            return wait_for(what, condition, RECOVERY_SECONDS)
-        except AssertionError as error:
-            self.report(promise, f"{error}\n{self.command('keyspace', 'list').stdout}")
-            raise Stuck from error
+        started = time.monotonic()
+        while (elapsed := time.monotonic() - started) < stretched(RECOVERY_SECONDS):
+            with contextlib.suppress(OSError):
+                if result := condition():
+                    return result
+            time.sleep(min(0.1 + elapsed / 4, 3))  # most conditions start a process
+        self.report(promise, f"timed out waiting for {what}\n{self.command('keyspace', 'list').stdout}")
+        raise Stuck
 
     def node(self, name):
         return next(node for node in self.nodes if node.name == name)
 
     def start(self, node, may_fail=False):
-        self.starting = node
+        node.starting.set()
         try:
             node.start()
         except AssertionError as error:
@@ -94,7 +111,7 @@ class Deployment(Cluster):
                 self.report(5, f"{error}\n{node.log()[-600:]}")
                 raise Stuck from error
         finally:
-            self.starting = None
+            node.starting.clear()
 
     def kill(self, node):
         """Accepts a node in any state."""
@@ -124,6 +141,7 @@ class Deployment(Cluster):
         """Yields a stopped server outside the cluster, with the name and the settings of `node`."""
         with self.scratch() as folder:
             twin = Node(node.name, folder, flags, node.settings, None)
+            twin.starting = threading.Event()
             twin.tls, twin.log_file = self.tls, self.dir / "twins.log"
             try:
                 yield twin
@@ -137,17 +155,13 @@ class Deployment(Cluster):
                  *(["--tls", self.tls] if self.tls else [])]
         try:
             done = subprocess.run([CLIENT, *flags, *words], input=input, stdout=subprocess.PIPE,
-                                  stderr=subprocess.STDOUT, text=True, timeout=COMMAND_SECONDS)
+                                  stderr=subprocess.STDOUT, text=True, timeout=stretched(COMMAND_SECONDS))
         except subprocess.TimeoutExpired as error:
             done = subprocess.CompletedProcess(words, -1, (error.stdout or b"").decode())
         if done.returncode < 0:
             self.report(5, f"'{' '.join(words)}' hangs or crashes after printing:\n{done.stdout}")
         self.note(f"$ {' '.join(words)}: exit code {done.returncode}\n{done.stdout[:2000]}")
         return done
-
-    def offers(self, word, *command):
-        """Returns false if the programs are too old to have this option or subcommand."""
-        return word in self.command(*command, "--help").stdout.split()
 
     def attempt(self, *arguments, **named):
         return self.command(*arguments, **named).returncode == 0

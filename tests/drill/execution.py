@@ -1,6 +1,7 @@
 """Carries out a plan."""
 import contextlib
 import itertools
+import math
 import shutil
 import time
 
@@ -61,14 +62,20 @@ def take_step(cluster, name, *words):
     return None not in arguments and kind.function(cluster, *arguments) is not False
 
 
-def execute(plan, say=print, keeps_logs=True):
+def _steps_within(seconds, steps):
+    deadline = time.monotonic() + seconds
+    yield from itertools.takewhile(lambda _: time.monotonic() < deadline, steps)
+    yield ["repair"]
+
+
+def execute(plan, say=print, keeps_logs=True, seconds=math.inf):
     """Returns the evidence against each broken promise, by its number."""
     with Deployment(plan.features) as cluster, contextlib.suppress(Stuck):
         say(f"  logs in {cluster.dir}")
         set_up(cluster)
         agent = backup_agent(cluster) if plan.features.agent else contextlib.nullcontext()
         with clients(cluster), agent:
-            for step in [*plan.steps, ["repair"]]:
+            for step in _steps_within(seconds, plan.steps):
                 cluster.note("STEP " + " ".join(step))
                 say("  " + " ".join(step))
                 if not take_step(cluster, *step):

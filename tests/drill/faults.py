@@ -8,6 +8,7 @@ import shutil
 import time
 
 from actions import load
+from deployment import offers
 from harness import MIB
 from promises import check_history, check_reads
 from recovery import FILLER, await_writes, check_restored, free_disks, repair
@@ -125,7 +126,7 @@ def lose_cluster(cluster, seed):
     """Half of the voters lose their disks."""
     repair(cluster)
     voters = [node for node, role in cluster.roles.items() if role == "voter"]
-    if len(voters) < 2 or cluster.features.agent or not cluster.offers("recover", "cluster"):
+    if len(voters) < 2 or cluster.features.agent or not offers("recover", "cluster"):
         return False
     victims = random.Random(seed).sample(voters, (len(voters) + 1) // 2)
     for name, nodes in (cluster.placement() | {"default": voters}).items():

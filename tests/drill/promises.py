@@ -2,6 +2,7 @@
 import re
 import time
 
+from deployment import stretched
 from harness import MIB, TIMEOUT
 from workload import fetch, is_readable, read
 
@@ -43,7 +44,7 @@ def check_status(cluster, seconds=TIMEOUT):
         return None if is_down else done.stdout
 
     for name, ledger in cluster.ledgers.items():
-        deadline = time.monotonic() + seconds
+        deadline = time.monotonic() + stretched(seconds)
         while 4 not in cluster.broken and not is_readable(cluster, ledger):
             if (output := status()) is None:
                 return
@@ -51,7 +52,7 @@ def check_status(cluster, seconds=TIMEOUT):
                 break
             if time.monotonic() > deadline:
                 cluster.report(4, f"{name} does not serve, but cluster-status prints:\n{output}")
-            time.sleep(0.5)
+            time.sleep(1)
 
 
 def check_history(cluster):

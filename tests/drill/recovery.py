@@ -2,6 +2,7 @@
 import json
 import shutil
 
+from deployment import offers
 from promises import AFTER_EACH_REPAIR, restored_items
 from workload import adopt, is_writable
 
@@ -120,7 +121,7 @@ def repair(cluster):
     revive(cluster)
     free_disks(cluster)
     lost = [ledger for ledger in cluster.ledgers.values() if ledger.survivors is not None]
-    by_hand = not cluster.offers("recover", "keyspace")
+    by_hand = not offers("recover", "keyspace")
     recoverable = {ledger.name: ledger for ledger in lost if ledger.survivors and not by_hand}
     with cluster.scratch() as folder:
         files = {ledger: salvage(cluster, ledger, folder) for ledger in lost if ledger.survivors and by_hand}

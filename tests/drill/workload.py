@@ -2,30 +2,46 @@
 import base64
 import contextlib
 import http.client
+import json
 import random
+import select
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import urlencode
 
-from keyspaces.spaces import request
 from ledger import PREFIX, Ledger
 
 NEWS_SECONDS = 10  # for a node to learn of a new keyspace
 PAGE_KEYS = 1000
 REQUESTS = ["write", "linearizable", "stale"]
-PAUSE_SECONDS_MIN, PAUSE_SECONDS_MAX = 0.002, 0.3
+PAUSE_SECONDS_MIN, PAUSE_SECONDS_MAX = 0.005, 1
+_thread = threading.local()
+
+
+def _connection(node):
+    """Each thread keeps its connections, because a TLS handshake costs more than a request."""
+    connections = vars(_thread).setdefault("connections", {})
+    if node not in connections:
+        connections[node] = node.connect(node.http_port)
+    connection = connections[node]
+    if connection.sock and select.select([connection.sock], [], [], 0)[0]:
+        connection.close()  # as the server has; the next request opens it again
+    return connection
 
 
 def send(node, method, name, path, body=None, **query):
     """Returns the code of the error or None, and the document."""
     route = "" if name == "default" else f"/keyspaces/{name}"
+    connection = _connection(node)
     try:
-        status, _, document = request(
-            node, method, f"{route}{path}?{urlencode(query | {'timeout': '2s'})}", body)
+        connection.request(method, f"/api/v1{route}{path}?{urlencode(query | {'timeout': '2s'})}", body)
+        response = connection.getresponse()
+        document = json.load(response)
     except (OSError, http.client.HTTPException):
+        connection.close()
         return "no_response", None
-    return None if status == 200 else document["error"]["code"], document
+    return None if response.status == 200 else document["error"]["code"], document
 
 
 def fetch(node, name, **query):
@@ -97,11 +113,10 @@ def adopt(cluster, name):
 
 def _run_client(cluster, node, kind, done):
     pause = PAUSE_SECONDS_MAX
-    while not done.wait(pause):
+    while not done.wait(PAUSE_SECONDS_MIN):
         # Requests are most frequent while the node starts.
-        pause = PAUSE_SECONDS_MIN if node is cluster.starting else min(2 * pause, PAUSE_SECONDS_MAX)
-        if node.process:
-            ledgers = list(cluster.ledgers.values())
+        pause = PAUSE_SECONDS_MIN if node.starting.wait(pause) else min(2 * pause, PAUSE_SECONDS_MAX)
+        if node.process and (ledgers := list(cluster.ledgers.values())):
             ledger = random.choice([random.choice(ledgers), ledgers[-1]])  # favours the newest
             if kind == "write":
                 write(node, ledger)
