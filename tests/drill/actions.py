@@ -13,7 +13,7 @@ from routes.api import encode
 from workload import adopt
 
 DRAIN_SECONDS = 5  # usually enough; otherwise the removal is refused
-LOADS = {"many": (12_000, 100), "large": (128, 128 << 10)}  # keys, and bytes of each value
+LOADS = {"many": (12_000, 100), "medium": (32, 128 << 10), "large": (128, 128 << 10)}  # keys, and bytes of each value
 
 
 def create(cluster, name, replicas):
@@ -91,6 +91,11 @@ def load(cluster, name, kind, part=0):
     entries = ({"key": f"{BULK_PREFIX}{kind}/{part}/{number}", "value": encode(random.randbytes(size))}
                for number in range(count))
     return cluster.attempt("--keyspace", name, "import", "-", input="\n".join(map(json.dumps, entries)))
+
+
+def grow(cluster, name):
+    """The keyspace takes more than half of the usable space of a small disk."""
+    return all(load(cluster, name, "large", part) for part in range(12))
 
 
 def unload(cluster, name):

@@ -2,6 +2,7 @@
 
 Those that destroy data first repair the cluster.  The drill then knows which copies remain.
 """
+import itertools
 import os
 import random
 import shutil
@@ -11,7 +12,7 @@ from actions import load
 from deployment import offers
 from harness import MIB
 from promises import check_history, check_reads
-from recovery import FILLER, await_writes, check_restored, free_disks, repair
+from recovery import FILLER, await_writes, check_restored, free_disks, repair, rescue_server
 from workload import fetch
 
 FULL_DISK_FREE_BYTES = 64 * MIB  # a quarter of the default reserve
@@ -76,6 +77,18 @@ def _damage_a_file(cluster, files, seed):
     content[offset] ^= 0xFF
     file.write_bytes(content)
     cluster.note(f"damaged byte {offset} of {file}")
+    return file
+
+
+def _check_salvage(cluster, node, damaged):
+    """Damage in one replica leaves the others on its node readable."""
+    intact = [ledger for name, ledger in cluster.ledgers.items()
+              if any(folder not in damaged.parents for folder in node.data_dir.glob(f"replicas/{name}.*"))]
+    if intact and node.data_dir / "replicas" in damaged.parent.parents:
+        with rescue_server(cluster, node) as twin:
+            for ledger in intact:
+                cluster.expect(5, f"the salvage of {ledger.name}", lambda ledger=ledger:
+                               ledger.own(fetch(twin, ledger.name, consistency="stale")[1]))
 
 
 def rot(cluster, node, seed):
@@ -100,7 +113,7 @@ def damage(cluster, node, seed):
     """The node starts with a damaged file if it can.  Soon afterwards, its disk fails for good."""
     if not _prepare_disk_loss(cluster, node):
         return False
-    _damage_a_file(cluster, node.data_dir.rglob("*"), seed)
+    _check_salvage(cluster, node, _damage_a_file(cluster, node.data_dir.rglob("*"), seed))
     cluster.start(node, may_fail=True)
     time.sleep(DAMAGED_SECONDS)
     cluster.erase(node)
@@ -137,7 +150,6 @@ def lose_cluster(cluster, seed):
         cluster.wiped.add(node)
     cluster.insist("cluster", "recover", "--lost", ",".join(node.name for node in victims))
     check_restored(cluster, "default", ledger, ledger.surviving_count)
-    cluster.ledgers["default"].bulk_bytes = ledger.bulk_bytes
     return True
 
 
@@ -166,4 +178,18 @@ def flood(cluster, name):
     free_disks(cluster)
     await_writes(cluster, 9, cluster.ledgers.values())
     check_history(cluster)
+    return True
+
+
+def flood_all(cluster):
+    """All keyspaces fill the disks together, and then delete their keys."""
+    repair(cluster)
+    if not cluster.features.small_disks:
+        return False
+    for part, ledger in enumerate(itertools.cycle(cluster.ledgers.values())):
+        ledger.kept_revision = None
+        if not load(cluster, ledger.name, "medium", part):
+            break
+    free_disks(cluster)
+    await_writes(cluster, 9, cluster.ledgers.values())
     return True

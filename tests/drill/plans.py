@@ -7,7 +7,7 @@ from typing import NamedTuple
 import actions
 import faults
 import recovery
-from deployment import NODES_MAX, ROLES
+from deployment import NODES_MAX, ROLES, offers
 
 # The value of each feature while it is off, and its values while it is on.
 FEATURES = {
@@ -45,6 +45,7 @@ STEPS = {
     "add": Kind(actions.add, "role"),
     "remove": Kind(actions.remove, "node"),
     "load": Kind(actions.load, "keyspace load"),
+    "grow": Kind(actions.grow, "keyspace", needs="small_disks"),
     "unload": Kind(actions.unload, "keyspace"),
     "snapshot": Kind(actions.snapshot, "keyspace"),
     "copy": Kind(actions.copy, "keyspace new node"),
@@ -58,6 +59,7 @@ STEPS = {
     "rot": Kind(faults.rot, "node seed", 3, needs="repairs"),
     "fill": Kind(faults.fill, "node", needs="small_disks"),
     "flood": Kind(faults.flood, "keyspace", needs="small_disks"),
+    "flood-all": Kind(faults.flood_all, needs="small_disks"),
     "revive": Kind(recovery.revive, weight=2),
     "repair": Kind(recovery.repair),
 }
@@ -102,11 +104,18 @@ def parse(text):
     return Plan(SimpleNamespace(**features), steps)
 
 
+def _missing_features():
+    """Returns the features that the programs are too old for."""
+    offered = {"repairs": offers("rebuild", "member")}
+    return [name for name, is_offered in offered.items() if not is_offered]
+
+
 def draw(seed, count):
     """Switches each feature and each kind of step on with a probability of one half."""
     choices = random.Random(seed)
     features = SimpleNamespace(**{name: choices.choice([off, choices.choice(on)])
                                   for name, (off, on) in FEATURES.items()})
+    vars(features).update({name: FEATURES[name][0] for name in _missing_features()})
     features.hosts = min(features.hosts, NODES_MAX - features.voters)
     features.learners = min(features.learners, NODES_MAX - features.voters - features.hosts)
     names = [name for name, kind in STEPS.items() if choices.random() < 0.5

@@ -1,4 +1,5 @@
 """Ends all faults, and follows docs/keyspaces.md and docs/disaster-recovery.md back to health."""
+import contextlib
 import json
 import shutil
 
@@ -32,17 +33,24 @@ def free_disks(cluster):
                            codes=DONE_OR_ABSENT)
 
 
+@contextlib.contextmanager
+def rescue_server(cluster, node):
+    """Yields a server on a copy of the data of `node`, which must be stopped."""
+    with cluster.twin(node) as twin:
+        shutil.copytree(node.data_dir, twin.data_dir, ignore=shutil.ignore_patterns("ballast"))
+        (twin.data_dir / "SALVAGE").touch()
+        cluster.start(twin)
+        yield twin
+
+
 def salvage(cluster, ledger, folder):
     """Returns the newest snapshot of the surviving replicas."""
     positions = {}
     for node in ledger.survivors:
         file = folder / f"{ledger.name}.{node.name}"
-        with cluster.twin(node) as twin:
-            cluster.kill(node)
-            shutil.copytree(node.data_dir, twin.data_dir, ignore=shutil.ignore_patterns("ballast"))
+        cluster.kill(node)
+        with rescue_server(cluster, node) as twin:
             cluster.start(node)
-            (twin.data_dir / "SALVAGE").touch()
-            cluster.start(twin)
             saved = cluster.insist("--keyspace", ledger.name, "snapshot", "save", file,
                                    "--consistency=stale", "--format=json", nodes=[twin])
         positions[file] = [json.loads(saved)[field] for field in ("term", "index")]
@@ -51,7 +59,11 @@ def salvage(cluster, ledger, folder):
 
 def restore_keyspace(cluster, file, name, node, ledger, count):
     """Creates `name` from a snapshot with `count` keys of `ledger`.  Needs a healthy cluster."""
-    cluster.insist("snapshot", "restore", file, "--data-dir", node.data_dir, "--as-keyspace", name)
+    staged = cluster.command("snapshot", "restore", file, "--data-dir", node.data_dir, "--as-keyspace", name)
+    if staged.returncode != 0:
+        if not (cluster.features.small_disks and staged.returncode == REFUSED):
+            cluster.report(6, f"the snapshot of {ledger.name} cannot be restored:\n{staged.stdout}")
+        return
     cluster.expect(6, f"{name} to be restored", lambda: cluster.attempt(
         "keyspace", "create", name, "--restore-on", node.name) or name in cluster.keyspaces())
     check_restored(cluster, name, ledger, count)
@@ -59,6 +71,7 @@ def restore_keyspace(cluster, file, name, node, ledger, count):
 
 def check_restored(cluster, name, ledger, count):
     cluster.expect(6, f"the restored {name} to accept a write", lambda: adopt(cluster, name))
+    cluster.ledgers[name].bulk_bytes = ledger.bulk_bytes
     if problem := ledger.loss(restored_items(cluster, cluster.running(), name) or {}, count):
         cluster.report(6, f"{name}, restored from {ledger.name}, {problem}")
 
@@ -127,9 +140,9 @@ def repair(cluster):
         files = {ledger: salvage(cluster, ledger, folder) for ledger in lost if ledger.survivors and by_hand}
         for ledger in lost:
             del cluster.ledgers[ledger.name]
+        rebuild_members(cluster, by_hand)
         for name in cluster.keyspaces().keys() - cluster.ledgers.keys() - recoverable.keys():
             cluster.insist("keyspace", "delete", name, "--force", codes=DONE_OR_ABSENT)
-        rebuild_members(cluster, by_hand)
         for name, ledger in recoverable.items():
             cluster.insist("keyspace", "recover", name)
             check_restored(cluster, name, ledger, ledger.surviving_count)
