@@ -6,11 +6,12 @@ import json
 import random
 import time
 
+import sites
 from deployment import offers
-from promises import check_restore, claims
-from recovery import BULK_PREFIX, repair, restore_keyspace
+from promises import check_restore, claims, scope
+from recovery import BULK_PREFIX, DONE_OR_ABSENT, repair, restore_keyspace
 from routes.api import encode
-from workload import adopt
+from workload import adopt, send
 
 DRAIN_SECONDS = 5  # usually enough; otherwise the removal is refused
 LOADS = {"many": (12_000, 100), "medium": (32, 128 << 10), "large": (128, 128 << 10)}  # keys, and bytes of each value
@@ -23,8 +24,10 @@ def create(cluster, name, replicas):
 
 
 def delete(cluster, name):
+    if cluster.peers.cut_off:
+        return False  # it might go on serving there: see "Known limitations" in docs/keyspaces.md
     cluster.ledgers.pop(name, None)
-    return cluster.attempt("keyspace", "delete", name, "--force")
+    return cluster.command("keyspace", "delete", name, "--force").returncode in DONE_OR_ABSENT
 
 
 def recreate(cluster, name, replicas):
@@ -40,10 +43,8 @@ def _start_moves(cluster, *command):
 
 def move(cluster, name, target):
     """Moves the first replica to `target`, or builds the replica there again."""
-    done = cluster.command("keyspace", "get", name, "--format=json")
-    if done.returncode != 0:
+    if not (hosts := cluster.hosts(name)):
         return False
-    hosts = [replica["node_id"] for replica in json.loads(done.stdout)["replicas"]]
     source = target.name if target.name in hosts else hosts[0]
     return _start_moves(cluster, "keyspace", "move", name, source, target.name)
 
@@ -83,19 +84,29 @@ def remove(cluster, node):
     return True
 
 
+def _put_all(cluster, name, values):
+    nodes = cluster.running() * 2  # an election may fail one request on each
+    for key, value in values.items():
+        while nodes and (error := send(nodes[0], "PUT", name, "/kv/" + key, value, timeout="5s")[0]):
+            cluster.note(f"{nodes.pop(0).name} refuses {key} in {name}: {error}")
+    return bool(nodes)
+
+
 def load(cluster, name, kind, part=0):
     if not (ledger := cluster.ledgers.get(name)):
         return False
     count, size = LOADS[kind]
     ledger.bulk_bytes += count * size
-    entries = ({"key": f"{BULK_PREFIX}{kind}/{part}/{number}", "value": encode(random.randbytes(size))}
-               for number in range(count))
+    values = {f"{BULK_PREFIX}{kind}/{part}/{number}": random.randbytes(size) for number in range(count)}
+    if kind != "many":  # large values take much more CPU as JSON
+        return _put_all(cluster, name, values)
+    entries = ({"key": key, "value": encode(value)} for key, value in values.items())
     return cluster.attempt("--keyspace", name, "import", "-", input="\n".join(map(json.dumps, entries)))
 
 
 def grow(cluster, name):
-    """The keyspace takes more than half of the usable space of a small disk."""
-    return all(load(cluster, name, "large", part) for part in range(12))
+    """The keyspace takes most of a small disk, and keeps it until the next repair."""
+    return all(load(cluster, name, "large", part) for part in range(10))
 
 
 def unload(cluster, name):
@@ -106,7 +117,7 @@ def snapshot(cluster, name):
     """Saves a snapshot, and restores it as a separate cluster."""
     claimed, flags = claims(cluster, name), [] if name == "default" else ["--keyspace", name]
     with cluster.scratch() as folder:
-        done = cluster.command(*flags, "snapshot", "save", folder / "file")
+        done = cluster.command(*flags, "snapshot", "save", *scope(cluster, name), folder / "file")
         if done.returncode == 0:
             check_restore(cluster, name, claimed, done.stdout, "snapshot", "restore", folder / "file")
     return done.returncode == 0
@@ -123,4 +134,16 @@ def copy(cluster, source, target, node):
         if target in cluster.ledgers and not delete(cluster, target):
             return False
         restore_keyspace(cluster, folder / "file", target, node, ledger, count)
+    return True
+
+
+def switch(cluster):
+    """Makes the first standby the primary, and switches back."""
+    if not cluster.standbys:
+        return False
+    repair(cluster)
+    ledger, standby = cluster.ledgers["default"], cluster.standbys[:1]
+    for source, target in (cluster.nodes, standby), (standby, cluster.nodes):
+        sites.hand_over(cluster, source, target)
+        sites.await_copies(cluster, target, ledger, ledger.count)
     return True

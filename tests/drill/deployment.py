@@ -1,24 +1,31 @@
 """The cluster under test: its processes and disks, its operator's commands, and the findings."""
 import contextlib
 import functools
+import itertools
 import json
 import os
+import random
 import shutil
 import subprocess
 import tempfile
 import threading
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
+import etcd_flags
 from backup.agent import CLIENT, new_key
-from harness import TIMEOUT, Cluster, Node
+from harness import TIMEOUT, Cluster, Node, spawn
 from harness.pki import Pki
 from keyspaces.spaces import REPAIRS
+from libraries.network import Peers
 
 NODES_MAX = 6
 SMALL_DISK_MIB = 700  # the default reserve and its ballast take 384
 COMMAND_SECONDS = 2 * TIMEOUT
 RECOVERY_SECONDS = 4 * TIMEOUT
+INTERRUPT_SECONDS_MAX = 0.5
+ALREADY_DONE = ["needs no recovery", "is already a standby of that cluster"]  # no exit code tells these apart
 ROLES = {"voter": [], "learner": ["--learner"], "host": ["--host-only"]}
 ENGINES = {"default": {}, "leveldb": {"storage.plugin": "storage-leveldb"},
            "sqlite": {"storage.plugin": "storage-sqlite"}}
@@ -35,6 +42,23 @@ def stretched(seconds):
     return seconds * max(1, os.getloadavg()[0] / (4 * os.cpu_count()))
 
 
+def urls(nodes):
+    return ",".join(f"127.0.0.1:{node.http_port}" for node in nodes)
+
+
+def _is_operation(words):
+    return words[0] in ("keyspace", "member", "cluster", "mirror") and not {"list", "get", "--dry-run"} & set(words)
+
+
+def _run_for(seconds, command, input):
+    """Kills the command after this time.  Its exit code is then None."""
+    try:
+        return subprocess.run(command, input=input, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              text=True, timeout=seconds)
+    except subprocess.TimeoutExpired as error:
+        return subprocess.CompletedProcess(command, None, (error.stdout or b"").decode())
+
+
 class Stuck(Exception):
     """The run cannot continue.  The broken promise has been reported."""
 
@@ -42,7 +66,7 @@ class Stuck(Exception):
 class Deployment(Cluster):
     """NODES_MAX machines.  `with` prepares their disks, and ends all processes and mounts.
 
-    Other threads may only read attributes and call report().
+    Other threads may only read attributes and call report() and background().
     """
 
     def __init__(self, features):
@@ -56,6 +80,9 @@ class Deployment(Cluster):
         self.rotten = set()  # nodes that have used up their repair of the day
         self.ledgers = {}  # by name, for the keyspaces that certainly exist
         self.broken = {}  # the first evidence against each promise, by its number
+        self.standbys, self.mirrors = [], contextlib.ExitStack()  # see sites.py
+        self.peers = SimpleNamespace(cut_off=None)  # with the feature `relays`, their Peers
+        self._client, self._numbers = [CLIENT, *(["--tls", self.tls] if pki else [])], itertools.count(1)
         while len(self.nodes) < NODES_MAX:
             self.make_node()
         engines = features.engines.split(",")
@@ -63,6 +90,8 @@ class Deployment(Cluster):
             node.disk, node.data_dir = node.data_dir, node.data_dir / "data"
             node.starting = threading.Event()  # set until it listens
             node.settings |= ENGINES[engines[number % len(engines)]]
+            if features.etcd:
+                node.command = functools.partial(etcd_flags.command, self, node)
             if features.repairs:
                 node.settings |= REPAIRS
             if features.encryption:
@@ -70,6 +99,8 @@ class Deployment(Cluster):
 
     def _run(self):
         with contextlib.ExitStack() as cleanup:
+            if self.features.relays:
+                self.peers = cleanup.enter_context(Peers(self))
             for node in self.nodes:
                 node.disk.mkdir()
                 cleanup.callback(shutil.rmtree, node.disk)
@@ -102,19 +133,29 @@ class Deployment(Cluster):
     def node(self, name):
         return next(node for node in self.nodes if node.name == name)
 
+    def peer_address(self, node):
+        return node.settings.get("advertise_address", node.raft_address)
+
     def start(self, node, may_fail=False):
         node.starting.set()
         try:
             node.start()
         except AssertionError as error:
-            if not may_fail:
+            if may_fail:
+                return
+            if node.process.poll() is not None:
                 self.report(5, f"{error}\n{node.log()[-600:]}")
                 raise Stuck from error
+            # The harness does not allow for an overloaded machine.
+            self.expect(5, f"{node.name} to listen", lambda: node.request("GET", "/livez"))
+            node.use()
         finally:
             node.starting.clear()
 
     def kill(self, node):
         """Accepts a node in any state."""
+        if self.peers.cut_off is node:
+            self.peers.cut_off = None  # the relays recognize a node by its process
         if node.process:
             node.process.kill()
             node.wait_exit()
@@ -141,6 +182,7 @@ class Deployment(Cluster):
         """Yields a stopped server outside the cluster, with the name and the settings of `node`."""
         with self.scratch() as folder:
             twin = Node(node.name, folder, flags, node.settings, None)
+            twin.settings.pop("advertise_address", None)
             twin.starting = threading.Event()
             twin.tls, twin.log_file = self.tls, self.dir / "twins.log"
             try:
@@ -148,20 +190,37 @@ class Deployment(Cluster):
             finally:
                 self.kill(twin)
 
+    def _run_interrupted(self, seconds, command, input):
+        done = _run_for(random.uniform(0, INTERRUPT_SECONDS_MAX), command, input)
+        if done.returncode is None:
+            self.note(f"interrupted the first attempt of the next command\n{done.stdout}")
+            done = _run_for(seconds, command, input)
+            if any(text in done.stdout for text in ALREADY_DONE):
+                done.returncode = 0
+        return done
+
     def command(self, *arguments, nodes=None, input=""):
         """Runs kvstore-client.  `stdout` of the result includes standard error."""
         words, nodes = list(map(str, arguments)), nodes or self.running() or self.roles
-        flags = ["--server", ",".join(f"127.0.0.1:{node.http_port}" for node in nodes),
-                 *(["--tls", self.tls] if self.tls else [])]
-        try:
-            done = subprocess.run([CLIENT, *flags, *words], input=input, stdout=subprocess.PIPE,
-                                  stderr=subprocess.STDOUT, text=True, timeout=stretched(COMMAND_SECONDS))
-        except subprocess.TimeoutExpired as error:
-            done = subprocess.CompletedProcess(words, -1, (error.stdout or b"").decode())
-        if done.returncode < 0:
+        run = self._run_interrupted if self.features.interrupts and _is_operation(words) else _run_for
+        done = run(stretched(COMMAND_SECONDS), [*self._client, "--server", urls(nodes), *words], input)
+        if done.returncode is None or done.returncode < 0:
             self.report(5, f"'{' '.join(words)}' hangs or crashes after printing:\n{done.stdout}")
         self.note(f"$ {' '.join(words)}: exit code {done.returncode}\n{done.stdout[:2000]}")
         return done
+
+    @contextlib.contextmanager
+    def background(self, *arguments):
+        """Runs kvstore-client.  Yields its `process`, and the files `output` and `errors`."""
+        name = f"client{next(self._numbers)}"
+        output, errors = self.dir / f"{name}.out", self.dir / f"{name}.log"
+        self.note(f"$ {' '.join(map(str, arguments))}: runs as {name}")
+        with open(output, "w") as stdout, open(errors, "w") as stderr, spawn(
+                [*self._client, *arguments], stdin=subprocess.PIPE, stdout=stdout, stderr=stderr) as process:
+            try:
+                yield SimpleNamespace(process=process, output=output, errors=errors)
+            finally:
+                process.kill()
 
     def attempt(self, *arguments, **named):
         return self.command(*arguments, **named).returncode == 0
@@ -174,7 +233,7 @@ class Deployment(Cluster):
         return self.expect(promise, f"'{' '.join(map(str, arguments))}' to succeed", run).stdout
 
     def admit(self, node):
-        return self.attempt("member", "add", node.name, node.raft_address, *ROLES[self.roles[node]])
+        return self.attempt("member", "add", node.name, self.peer_address(node), *ROLES[self.roles[node]])
 
     def members(self):
         listed = json.loads(self.insist("member", "list", "--format=json"))["members"]
@@ -183,6 +242,11 @@ class Deployment(Cluster):
     def keyspaces(self):
         listed = json.loads(self.insist("keyspace", "list", "--format=json"))["keyspaces"]
         return {keyspace["name"]: keyspace for keyspace in listed}
+
+    def hosts(self, name):
+        """Returns the names of a keyspace's nodes, or none if the command fails."""
+        done = self.command("keyspace", "get", name, "--format=json")
+        return [] if done.returncode else [one["node_id"] for one in json.loads(done.stdout)["replicas"]]
 
     def placement(self):
         """Returns the nodes of each keyspace."""

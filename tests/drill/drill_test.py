@@ -6,14 +6,17 @@ import contextlib
 import shutil
 from unittest import mock
 
+import applications
+import credentials
 import promises
-from deployment import Deployment, Stuck
+import sites
+from deployment import Deployment, Stuck, urls
 from execution import execute, set_up
-from harness import equal
+from harness import equal, wait_for
 from ledger import Ledger
 from plans import draw, parse, shrink
 from recovery import repair
-from workload import read
+from workload import in_threads, read
 
 
 def check_plan(text):
@@ -35,6 +38,10 @@ def test_seed_with_a_backup_and_a_damaged_file():
                "kill node4; damage node4 788; kill node2; drain node3; revive; rebalance")
 
 
+def test_seed_with_a_standby_and_applications():
+    check_plan("voters=1 keyspaces=0 security=auth locks=1 watches=1 standbys=one; revoke default; switch")
+
+
 def test_plans_replay_and_shrink():
     for seed in range(100):
         equal(parse(str(draw(seed, 12))), draw(seed, 12))
@@ -44,9 +51,9 @@ def test_plans_replay_and_shrink():
 
 
 @contextlib.contextmanager
-def breaking(promise):
+def breaking(promise, features=""):
     """Yields a cluster and the ledger of `default`.  The body must break exactly this promise."""
-    with Deployment(parse("voters=1 keyspaces=0").features) as cluster:
+    with Deployment(parse(f"voters=1 keyspaces=0 {features}").features) as cluster:
         set_up(cluster)
         equal(cluster.broken, {})
         with contextlib.suppress(Stuck):
@@ -65,6 +72,25 @@ def test_finds_an_empty_state():
     with breaking(2) as (cluster, ledger):
         cluster.insist("delete", "--all")
         read(cluster, cluster[0], ledger, "stale")
+
+
+def running(application, cluster, ledger):
+    return in_threads(application, [(cluster, ledger, ["--server", urls(cluster.nodes)])])
+
+
+def test_finds_a_gap_in_a_watch():
+    with breaking(1) as (cluster, ledger), running(applications.watch, cluster, ledger):
+        wait_for("the first event", (cluster.dir / "client1.out").read_text)
+        ledger.acknowledge(0, cluster[0].kv.Put(key=b"not watched").header.revision)
+        wait_for("the report", lambda: cluster.broken)
+
+
+@mock.patch("applications.OUTAGE_SECONDS", float("inf"))
+def test_finds_a_lost_lock():
+    with breaking(3) as (cluster, ledger), running(applications.hold_lock, cluster, ledger):
+        wait_for("the lock", (cluster.dir / "client1.out").read_text)
+        cluster.insist("delete", "--prefix", "locks/")
+        wait_for("the report", lambda: cluster.broken)
 
 
 def test_finds_a_silent_status():
@@ -89,6 +115,21 @@ def test_finds_an_incomplete_snapshot():
         file, claimed = cluster.dir / "snapshot", {ledger: ledger.count + 2}
         output = cluster.insist("snapshot", "save", file)
         promises.check_restore(cluster, "default", claimed, output, "snapshot", "restore", file)
+
+
+def test_finds_a_working_revoked_key():
+    with breaking(7, "security=auth") as (cluster, _):
+        with mock.patch.object(cluster, "attempt"):
+            credentials.revoke(cluster, "default")
+        credentials.check_revoked(cluster)
+
+
+def test_finds_two_primaries():
+    with breaking(8, "standbys=one") as (cluster, _), sites.standbys(cluster):
+        cluster.insist("mirror", "promote", "--detach", "--yes", "--to", urls(cluster.standbys))
+        equal(cluster.broken, {})
+        with mock.patch("deployment.RECOVERY_SECONDS", 1):
+            sites.await_only_primary(cluster, cluster.nodes)
 
 
 def test_finds_lost_history():

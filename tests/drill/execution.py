@@ -6,15 +6,21 @@ import shutil
 import time
 
 import actions
+from applications import applications
 from backup.agent import Agent
-from deployment import Deployment, Stuck
-from keyspaces.spaces import turn_auth_on
+from credentials import issue_missing
+from deployment import Deployment, Stuck, stretched
+from keyspaces.spaces import request
 from plans import STEPS, keyspace_names
-from promises import AFTER_EACH_STEP, check_restore, claims
+from promises import AFTER_EACH_STEP, check_restore, claims, scope
 from recovery import repair, revive
+from sites import standbys
 from workload import adopt, clients
 
 STEP_PAUSE_SECONDS = 0.5  # the clients work in each situation
+DISCOVERY_SECONDS = 5  # an agent looks for new keyspaces every 2 s
+AUTH_REQUESTS = {"/auth/roles/root": {}, "/auth/users/root": {"roles": ["root"], "password": "secret"},
+                 "/auth": {"state": "on", "force": True}}
 
 
 def set_up(cluster):
@@ -22,30 +28,34 @@ def set_up(cluster):
     revive(cluster)
     # From now on, a node with an empty disk must not create a cluster.
     for node in cluster.nodes:
-        others = (other.raft_address for other in cluster.nodes if other is not node)
+        others = (cluster.peer_address(other) for other in cluster.nodes if other is not node)
         node.flags += ["--peers", ",".join(others)]
     cluster.expect(5, "the first write", lambda: adopt(cluster, "default"))
     for role in ["host"] * features.hosts + ["learner"] * features.learners:
         actions.add(cluster, role)
+    if features.security == "auth":  # the client certificate names root
+        for path, body in AUTH_REQUESTS.items():
+            cluster.expect(5, f"PUT {path}", lambda path=path, body=body:
+                           request(cluster[0], "PUT", path, body)[0] < 300)
     repair(cluster)
-    if features.security == "auth":
-        turn_auth_on(cluster)
-        cluster.use(authorization=None)  # the client certificate names root
     counts = itertools.cycle(map(int, features.replicas.split(",")))
     for name, count in zip(keyspace_names(features.keyspaces), counts):
         cluster.expect(5, f"{name} to be created", lambda name=name, count=count:
                        actions.create(cluster, name, min(count, len(cluster.roles)))
                        or adopt(cluster, name))
+    issue_missing(cluster)
 
 
 @contextlib.contextmanager
 def backup_agent(cluster):
     """Runs an agent as docs/backup.md shows it, and restores its backup at the end."""
     with cluster.scratch() as folder:
-        agent = Agent(cluster, folder, changes="10s").start()
+        agent = Agent(cluster, folder, *scope(cluster, "default"), changes="10s").start()
         try:
-            agent.wait_saved()
+            cluster.expect(6, "the first backup", lambda: "stored a base" in agent.log())
             yield
+            if cluster.features.all_keyspaces:
+                time.sleep(stretched(DISCOVERY_SECONDS))
             claimed = claims(cluster, "default")
             agent.process.terminate()
             cluster.expect(5, "the backup agent to stop", lambda: agent.process.poll() is not None)
@@ -57,6 +67,9 @@ def backup_agent(cluster):
 def take_step(cluster, name, *words):
     """Returns false if the step was refused, or does not fit the state of the cluster."""
     kind, members = STEPS[name], {node.name: node for node in cluster.roles}
+    for word in words:
+        if word.startswith("@") and (hosts := cluster.hosts(word[1:])):
+            members[word] = members.get(hosts[0])
     arguments = [members.get(word) if parameter == "node" else word
                  for parameter, word in zip(kind.parameters.split(), words)]
     return None not in arguments and kind.function(cluster, *arguments) is not False
@@ -74,7 +87,7 @@ def execute(plan, say=print, keeps_logs=True, seconds=math.inf):
         say(f"  logs in {cluster.dir}")
         set_up(cluster)
         agent = backup_agent(cluster) if plan.features.agent else contextlib.nullcontext()
-        with clients(cluster), agent:
+        with standbys(cluster), clients(cluster), applications(cluster), agent:
             for step in _steps_within(seconds, plan.steps):
                 cluster.note("STEP " + " ".join(step))
                 say("  " + " ".join(step))

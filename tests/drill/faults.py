@@ -8,11 +8,13 @@ import random
 import shutil
 import time
 
+import sites
 from actions import load
-from deployment import offers
+from applications import LOCK_TTL_SECONDS
+from deployment import offers, urls
 from harness import MIB
 from promises import check_history, check_reads
-from recovery import FILLER, await_writes, check_restored, free_disks, repair, rescue_server
+from recovery import FILLER, await_writes, check_restored, free_disks, recover, repair, rescue_server, revive
 from workload import fetch
 
 FULL_DISK_FREE_BYTES = 64 * MIB  # a quarter of the default reserve
@@ -36,6 +38,19 @@ def freeze(cluster, node):
         return False
     node.pause()
     return True
+
+
+def cut(cluster, node):
+    """Clients still reach the node, but its peers do not.  This ends an earlier cut."""
+    if not cluster.features.relays or not node.process:
+        return False
+    cluster.peers.cut_off = node
+    return True
+
+
+def wait(_cluster):
+    """The current faults outlast a lease."""
+    time.sleep(LOCK_TTL_SECONDS + 1)
 
 
 def _record_loss(ledger, nodes, victims):
@@ -82,8 +97,8 @@ def _damage_a_file(cluster, files, seed):
 
 def _check_salvage(cluster, node, damaged):
     """Damage in one replica leaves the others on its node readable."""
-    intact = [ledger for name, ledger in cluster.ledgers.items()
-              if any(folder not in damaged.parents for folder in node.data_dir.glob(f"replicas/{name}.*"))]
+    intact = [cluster.ledgers[name] for name, nodes in cluster.placement().items()
+              if node in nodes and name != "default" and f"/replicas/{name}." not in str(damaged)]
     if intact and node.data_dir / "replicas" in damaged.parent.parents:
         with rescue_server(cluster, node) as twin:
             for ledger in intact:
@@ -148,8 +163,32 @@ def lose_cluster(cluster, seed):
     for node in victims:
         cluster.erase(node)
         cluster.wiped.add(node)
-    cluster.insist("cluster", "recover", "--lost", ",".join(node.name for node in victims))
+    recover(cluster, "cluster", "recover", "--lost", ",".join(node.name for node in victims))
     check_restored(cluster, "default", ledger, ledger.surviving_count)
+    if cluster.standbys:
+        sites.rejoin(cluster, cluster.nodes, ledger, ledger.surviving_count)
+    return True
+
+
+def lose_site(cluster, seed):
+    """All nodes stop, and a standby is promoted.  They return, rejoin it, and take over again."""
+    ledger = cluster.ledgers["default"]
+    if not cluster.standbys or (cluster.features.small_disks and ledger.bulk_bytes):
+        return False  # a base needs four times its size
+    repair(cluster)
+    heir = random.Random(seed).choice(cluster.standbys)
+    count = len(ledger.own(fetch(heir, "default")[1]))
+    del cluster.ledgers["default"]
+    for node in cluster.nodes:
+        cluster.kill(node)
+    cluster.insist("mirror", "promote", "--to", urls([heir]), "--yes", promise=8)
+    revive(cluster)
+    cluster.members()  # without a leader, the cluster would only seem to be fenced
+    sites.await_only_primary(cluster, [heir])
+    sites.rejoin(cluster, [heir], ledger, count)
+    sites.hand_over(cluster, [heir], cluster.nodes)
+    sites.mirror_from(cluster, cluster.nodes)
+    check_restored(cluster, "default", ledger, count)
     return True
 
 

@@ -22,24 +22,33 @@ class Ledger:
         self.bulk_bytes = 0  # ever sent, also if deleted since
         self.survivors = None  # after the loss of a majority: the nodes that still have a replica
         self.surviving_count = 0  # of the keys that one of them is known to have
-        self._prefix, self._lock = f"{PREFIX}{name}/{next(_generations)}/", threading.Lock()
+        self.credential = None  # a valid service key
+        self.revoked = {}  # for each revoked service key, the most keys that a read with it may show
+        self._times = {}
+        self.prefix, self._lock = f"{PREFIX}{name}/{next(_generations)}/", threading.Lock()
 
     @property
     def is_destroyed(self):
         return self.survivors == []
 
     def key(self, number):
-        return f"{self._prefix}{number:05}"
+        return f"{self.prefix}{number:05}"
 
     def acknowledge(self, number, revision):
         with self._lock:
             if self.count == 0:
                 self.kept_revision = revision
             self.count = max(self.count, number + 1)
+            self._times[revision] = time.monotonic()
+
+    def acknowledged(self):
+        """Returns the time of each acknowledgement, by its revision."""
+        with self._lock:
+            return dict(self._times)
 
     def own(self, items):
         """Omits the keys of other ledgers, which come from a restore or from a late write."""
-        return {key: value for key, value in items.items() if key.startswith(self._prefix)}
+        return {key: value for key, value in items.items() if key.startswith(self.prefix)}
 
     def loss(self, items, count):
         """Describes what `items` lacks of the first `count` keys, or returns None."""

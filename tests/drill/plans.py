@@ -5,6 +5,8 @@ from types import SimpleNamespace
 from typing import NamedTuple
 
 import actions
+import credentials
+import etcd_flags
 import faults
 import recovery
 from deployment import NODES_MAX, ROLES, offers
@@ -23,6 +25,15 @@ FEATURES = {
     "agent": (0, [1]),  # a backup agent runs all the time
     "waits": (0, [1]),  # moves use --wait
     "repairs": (0, [1]),  # integrity.mode=repair, with a pass every second
+    "all_keyspaces": (0, [1]),  # for the agent, and for snapshots of `default`
+    "locks": (0, [1]),
+    "watches": (0, [1]),
+    "grpc": (0, [1]),  # for the clients of `default`
+    "balancer": (0, [1]),  # for locks and watches
+    "relays": (0, [1]),  # between the nodes, so that one can be cut off
+    "interrupts": (0, [1]),  # operations are killed at a random moment, and repeated
+    "standbys": ("", ["one", "two", "chain"]),
+    "etcd": (0, [0, 1]),  # the nodes run kvstore-etcd
 }
 
 
@@ -49,13 +60,18 @@ STEPS = {
     "unload": Kind(actions.unload, "keyspace"),
     "snapshot": Kind(actions.snapshot, "keyspace"),
     "copy": Kind(actions.copy, "keyspace new node"),
+    "revoke": Kind(credentials.revoke, "keyspace", 3, needs="security"),
+    "switch": Kind(actions.switch, needs="standbys"),
     "kill": Kind(faults.kill, "node", 3),
     "restart": Kind(faults.restart, "node", 2),
     "freeze": Kind(faults.freeze, "node", 2),
+    "cut": Kind(faults.cut, "node", 3, needs="relays"),
+    "wait": Kind(faults.wait, weight=2),
     "wipe": Kind(faults.wipe, "node"),
     "damage": Kind(faults.damage, "node seed"),
     "lose-majority": Kind(faults.lose_majority, "named", needs="keyspaces"),
     "lose-cluster": Kind(faults.lose_cluster, "seed"),
+    "lose-site": Kind(faults.lose_site, "seed", needs="standbys"),
     "rot": Kind(faults.rot, "node seed", 3, needs="repairs"),
     "fill": Kind(faults.fill, "node", needs="small_disks"),
     "flood": Kind(faults.flood, "keyspace", needs="small_disks"),
@@ -80,7 +96,10 @@ def _arguments(features, size):
 
 
 class Plan(NamedTuple):
-    """As text: "hosts=1 keyspaces=4; kill node2; drain node4".  Omitted features are off."""
+    """As text: "hosts=1 keyspaces=4; kill node2; drain @ks1".
+
+    Omitted features are off.  "@ks1" is the node of that keyspace's first replica.
+    """
 
     features: SimpleNamespace
     steps: list  # of lists of words
@@ -106,7 +125,9 @@ def parse(text):
 
 def _missing_features():
     """Returns the features that the programs are too old for."""
-    offered = {"repairs": offers("rebuild", "member")}
+    offered = {"repairs": offers("rebuild", "member"), "standbys": offers("mirror"),
+               "all_keyspaces": offers("--all-keyspaces", "snapshot", "save"),
+               "etcd": etcd_flags.PROGRAM.exists()}
     return [name for name, is_offered in offered.items() if not is_offered]
 
 
@@ -121,10 +142,12 @@ def draw(seed, count):
     names = [name for name, kind in STEPS.items() if choices.random() < 0.5
              and (not kind.needs or getattr(features, kind.needs))] or ["restart"]
     size, steps = features.voters + features.hosts + features.learners, []
+    # Steps interact only if they meet, so half of all arguments concern one keyspace.
+    focus = {"named": ["ks1"], "keyspace": ["ks1"], "node": ["@ks1"]} if features.keyspaces else {}
     for _ in range(count):
         [name] = choices.choices(names, [STEPS[name].weight for name in names])
         values = _arguments(features, size)
-        steps.append([name, *(str(choices.choice(values[parameter]))
+        steps.append([name, *(str(choices.choice(choices.choice([values, values | focus])[parameter]))
                               for parameter in STEPS[name].parameters.split())])
         size += name == "add"
     return Plan(features, steps)

@@ -2,8 +2,10 @@
 import re
 import time
 
+from credentials import check_revoked, issue_missing
 from deployment import stretched
 from harness import MIB, TIMEOUT
+from sites import check_sites
 from workload import fetch, is_readable, read
 
 MODEST_BYTES = 64 * MIB  # neither fills a small disk, nor reaches history.bytes_max
@@ -11,9 +13,12 @@ MODEST_BYTES = 64 * MIB  # neither fills a small disk, nor reaches history.bytes
 PROMISES = {
     1: "No acknowledged write is lost.",
     2: "No node responds from a state that never was the cluster's.",
+    3: "While a majority is reachable, a client that knows it keeps its leases and locks.",
     4: "cluster-status names each keyspace that does not serve.",
     5: "After the faults, the manual's commands make the cluster healthy. No command hangs.",
     6: "A snapshot or a backup restores everything that it claims to have.",
+    7: "A revoked credential works nowhere, once the change has arrived there.",
+    8: "Once all sites reach each other, exactly one accepts writes, and the others follow it.",
     9: "Deleting keys frees a full disk. No keyspace costs another its history or its service.",
 }
 
@@ -73,6 +78,11 @@ def claims(cluster, name):
             if name in ("default", ledger.name) and not ledger.is_destroyed}
 
 
+def scope(cluster, name):
+    """Returns the flags with which a backup of `name` is both taken and restored."""
+    return ["--all-keyspaces"] if name == "default" and cluster.features.all_keyspaces else []
+
+
 def restored_items(cluster, nodes, name):
     """Returns None if the keyspace does not exist."""
     def responses():
@@ -85,18 +95,18 @@ def restored_items(cluster, nodes, name):
 def check_restore(cluster, name, claimed, output, *restore):
     """Restores a backup of `name` as a new cluster.  It may lack keyspaces that `output` names."""
     with cluster.twin(cluster[0], "--bootstrap") as twin:
-        done = cluster.command(*restore, "--data-dir", twin.data_dir)
+        done = cluster.command(*restore, *scope(cluster, name), "--data-dir", twin.data_dir)
         if done.returncode != 0:
             cluster.report(6, f"the {restore[0]} of {name} cannot be restored:\n{done.stdout}")
             return
         cluster.start(twin)
         for ledger, count in claimed.items():
             items = restored_items(cluster, [twin], "default" if ledger.name == name else ledger.name)
-            is_left_out = items is None and mentions(output, ledger.name)
+            is_left_out = items is None and not scope(cluster, name) and mentions(output, ledger.name)
             if not is_left_out and (problem := ledger.loss(items or {}, count)):
                 cluster.report(6, f"the restored {ledger.name} {problem}; "
                                   f"the {restore[0]} had printed:\n{output[-600:]}")
 
 
-AFTER_EACH_STEP = [check_processes, check_status]
-AFTER_EACH_REPAIR = [check_reads, check_history]
+AFTER_EACH_STEP = [check_processes, check_status, check_revoked]
+AFTER_EACH_REPAIR = [check_reads, check_history, check_sites, issue_missing]

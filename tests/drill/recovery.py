@@ -5,7 +5,7 @@ import shutil
 
 from deployment import offers
 from promises import AFTER_EACH_REPAIR, restored_items
-from workload import adopt, is_writable
+from workload import adopt, fetch, is_writable
 
 BULK_PREFIX = "bulk/"
 FILLER = "filler"  # the file of another program on a node's disk
@@ -14,6 +14,7 @@ REFUSED = 5
 
 
 def revive(cluster):
+    cluster.peers.cut_off = None
     for node in cluster.roles:
         if node.paused:
             node.resume()
@@ -66,14 +67,29 @@ def restore_keyspace(cluster, file, name, node, ledger, count):
         return
     cluster.expect(6, f"{name} to be restored", lambda: cluster.attempt(
         "keyspace", "create", name, "--restore-on", node.name) or name in cluster.keyspaces())
+
+    def has_failed():
+        return any(replica["state"] == "lost" for replica in cluster.keyspaces()[name]["replicas"])
+
+    if cluster.features.small_disks and ledger.bulk_bytes:  # it may not fit
+        cluster.expect(6, f"the restore of {name} to end", lambda: has_failed() or any(
+            not fetch(one, name)[0] for one in cluster.running()))
+        if has_failed():
+            return  # the next repair deletes it
     check_restored(cluster, name, ledger, count)
 
 
 def check_restored(cluster, name, ledger, count):
     cluster.expect(6, f"the restored {name} to accept a write", lambda: adopt(cluster, name))
     cluster.ledgers[name].bulk_bytes = ledger.bulk_bytes
+    cluster.ledgers[name].revoked = dict.fromkeys(ledger.revoked, 0)
     if problem := ledger.loss(restored_items(cluster, cluster.running(), name) or {}, count):
         cluster.report(6, f"{name}, restored from {ledger.name}, {problem}")
+
+
+def recover(cluster, *command):
+    cluster.insist(*command, "--dry-run")  # refused until a surviving leader has stepped down
+    cluster.insist(*command)
 
 
 def settle_members(cluster):
@@ -144,7 +160,7 @@ def repair(cluster):
         for name in cluster.keyspaces().keys() - cluster.ledgers.keys() - recoverable.keys():
             cluster.insist("keyspace", "delete", name, "--force", codes=DONE_OR_ABSENT)
         for name, ledger in recoverable.items():
-            cluster.insist("keyspace", "recover", name)
+            recover(cluster, "keyspace", "recover", name)
             check_restored(cluster, name, ledger, ledger.surviving_count)
         for ledger, file in files.items():
             restore_keyspace(cluster, file, ledger.name, cluster.running()[0], ledger,

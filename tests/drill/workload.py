@@ -1,4 +1,4 @@
-"""Ordinary HTTP clients.  They check promises 1 and 2 in every response."""
+"""Ordinary clients of the HTTP API and of etcd's.  They check promises 1 and 2 in every response."""
 import base64
 import contextlib
 import http.client
@@ -10,6 +10,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import urlencode
 
+import grpc
+from harness import prefix
 from ledger import PREFIX, Ledger
 
 NEWS_SECONDS = 10  # for a node to learn of a new keyspace
@@ -30,12 +32,12 @@ def _connection(node):
     return connection
 
 
-def send(node, method, name, path, body=None, **query):
+def send(node, method, name, path, body=None, token=None, **query):
     """Returns the code of the error or None, and the document."""
     route = "" if name == "default" else f"/keyspaces/{name}"
-    connection = _connection(node)
+    connection, headers = _connection(node), {"Authorization": f"Bearer {token}"} if token else {}
     try:
-        connection.request(method, f"/api/v1{route}{path}?{urlencode(query | {'timeout': '2s'})}", body)
+        connection.request(method, f"/api/v1{route}{path}?{urlencode({'timeout': '2s'} | query)}", body, headers)
         response = connection.getresponse()
         document = json.load(response)
     except (OSError, http.client.HTTPException):
@@ -58,20 +60,39 @@ def fetch(node, name, **query):
         query["cursor"] = page["cursor"]
 
 
-def write(node, ledger):
+def _fetch_over_grpc(node, _name, consistency):
+    try:
+        response = node.kv.Range(**prefix(PREFIX.encode()), serializable=consistency == "stale", timeout=2)
+    except grpc.RpcError as error:
+        return error.code().name, {}
+    return None, {item.key.decode(): item.value.decode(errors="replace") for item in response.kvs}
+
+
+def _put(node, name, key):
+    """Returns the revision, or None."""
+    error, document = send(node, "PUT", name, "/kv/" + key, key)
+    return None if error else document["revision"]
+
+
+def _put_over_grpc(node, _name, key):
+    try:
+        return node.kv.Put(key=key.encode(), value=key.encode(), timeout=2).header.revision
+    except grpc.RpcError:
+        return None
+
+
+def write(node, ledger, put=_put):
     """Returns true if the node has acknowledged the next key."""
     number = ledger.count
-    key = ledger.key(number)
-    error, document = send(node, "PUT", ledger.name, "/kv/" + key, key)
-    if not error:
-        ledger.acknowledge(number, document["revision"])
-    return not error
+    if revision := put(node, ledger.name, ledger.key(number)):
+        ledger.acknowledge(number, revision)
+    return bool(revision)
 
 
-def read(cluster, node, ledger, consistency="linearizable"):
+def read(cluster, node, ledger, consistency="linearizable", get=fetch):
     """Returns true if the node has served the read."""
     count, is_known = ledger.count, time.monotonic() > ledger.created + NEWS_SECONDS
-    error, items = fetch(node, ledger.name, consistency=consistency)
+    error, items = get(node, ledger.name, consistency=consistency)
     if cluster.ledgers.get(ledger.name) is not ledger or ledger.is_destroyed:
         return not error
     what = f"a {consistency} read of {ledger.name} on {node.name}"
@@ -118,22 +139,27 @@ def _run_client(cluster, node, kind, done):
         pause = PAUSE_SECONDS_MIN if node.starting.wait(pause) else min(2 * pause, PAUSE_SECONDS_MAX)
         if node.process and (ledgers := list(cluster.ledgers.values())):
             ledger = random.choice([random.choice(ledgers), ledgers[-1]])  # favours the newest
+            uses_grpc = cluster.features.grpc and ledger.name == "default" and node.channel
             if kind == "write":
-                write(node, ledger)
+                write(node, ledger, _put_over_grpc if uses_grpc else _put)
             else:
-                read(cluster, node, ledger, kind)
+                read(cluster, node, ledger, kind, _fetch_over_grpc if uses_grpc else fetch)
 
 
 @contextlib.contextmanager
-def clients(cluster):
-    """Runs a client for each node and kind of request, so that one that waits delays no other."""
+def in_threads(function, calls):
+    """Runs `function(*arguments, done)` for each of `calls`.  Sets the event `done` at the end."""
     done = threading.Event()
-    with ThreadPoolExecutor(len(cluster.nodes) * len(REQUESTS)) as pool:
-        runs = [pool.submit(_run_client, cluster, node, kind, done)
-                for node in cluster.nodes for kind in REQUESTS]
+    with ThreadPoolExecutor(len(calls) or 1) as pool:
+        runs = [pool.submit(function, *arguments, done) for arguments in calls]
         try:
             yield
         finally:
             done.set()
     for run in runs:
         run.result()
+
+
+def clients(cluster):
+    """Runs a client for each node and kind of request, so that one that waits delays no other."""
+    return in_threads(_run_client, [(cluster, node, kind) for node in cluster.nodes for kind in REQUESTS])

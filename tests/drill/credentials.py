@@ -1,0 +1,38 @@
+"""Service keys, and the check that revoked ones work nowhere."""
+import json
+
+from workload import fetch
+
+
+def issue(cluster, ledger):
+    done = cluster.command("--keyspace", ledger.name, "key", "create", "root", "--format=json")
+    ledger.credential = json.loads(done.stdout) if done.returncode == 0 else None
+
+
+def issue_missing(cluster):
+    """Keys are issued before the faults, so that a node can know one and miss its revocation."""
+    for ledger in cluster.ledgers.values():
+        if cluster.features.security == "auth" and not ledger.credential:
+            issue(cluster, ledger)
+
+
+def revoke(cluster, name):
+    if not (ledger := cluster.ledgers.get(name)) or not ledger.credential:
+        return False
+    credential, ledger.credential = ledger.credential, None
+    if not cluster.attempt("--keyspace", name, "key", "delete", credential["id"]):
+        return False
+    ledger.revoked[credential["key"]] = ledger.count + 1  # one write may be in progress
+    issue(cluster, ledger)
+    return True
+
+
+def check_revoked(cluster):
+    """A stale read may succeed, unless it shows a write that followed the revocation."""
+    for name, ledger in cluster.ledgers.items():
+        for token, count in ledger.revoked.items():
+            for node in cluster.running() + cluster.standbys:
+                error, items = fetch(node, name, token=token, consistency="stale")
+                if not error and (len(ledger.own(items)) > count or
+                                  (node in cluster.nodes and not fetch(node, name, token=token)[0])):
+                    cluster.report(7, f"{node.name} serves {name} to a revoked service key")
