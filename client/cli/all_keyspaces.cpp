@@ -210,7 +210,7 @@ Status restore_all_keyspaces(const Options& options, backup::Manifest manifest, 
   report.document["restored"] = true;
   report.text += fmt::format(
       "OK {} in {}\nStart all nodes of the new cluster with --initial-members, and list this one "
-      "first.\n",
+      "first.\nThe others need empty data directories: see 'kvstore-client data-dir set-aside'.\n",
       count_text(manifest.size(), "keyspace"), escape(options.data_dir));
   if (!options.key_file.empty())
     report.text += "The files are encrypted: set encryption.restore_key to their key.\n";

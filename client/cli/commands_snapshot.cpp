@@ -429,7 +429,7 @@ void add_snapshot_commands(CLI::App& app, Options& options) {
                          "Verify a snapshot file and show a summary (offline)"));
   CLI::App& restore = add_command(snapshot, options, "restore", offline<run_snapshot_restore>,
                                   "Verify a snapshot file and prepare a data directory for "
-                                  "kvstore-server --bootstrap (offline)");
+                                  "a new cluster (offline)");
   add_source(restore);
   restore
       .add_option("--data-dir", options.data_dir,

@@ -154,8 +154,8 @@ Status check_data_dir(const Options& options, bool has_keyspaces) {
   if (options.restore.sets_aside) return check_can_empty(dir);
   if (exists(dir / "node.json", error)) {
     return invalid(dir.string() +
-                   " already belongs to a cluster: restore into an empty directory, or pass "
-                   "--as-keyspace NAME or --set-aside");
+                   " already belongs to a cluster: restore into an empty directory, or pass " +
+                   (options.all_keyspaces ? "" : "--as-keyspace NAME or ") + "--set-aside");
   }
   for (std::filesystem::directory_iterator it(dir, error), end; !error && it != end;
        it.increment(error)) {
@@ -195,9 +195,10 @@ std::string next_step(const Options& options, uint64_t revision, const std::stri
          (options.key_file.empty()
               ? ""
               : "The node must have been started with encryption.restore_key.\n") +
-         "To create it, run: kvstore-client keyspace create " + options.as_keyspace +
-         " --restore-on " + (node.contains("node_id") ? field_text(node, "node_id") : "NODE") +
-         '\n';
+         "A backup has no settings, so add --replicas and any quotas to the next command.\n"
+         "To create it, run: kvstore-client keyspace create " +
+         options.as_keyspace + " --restore-on " +
+         (node.contains("node_id") ? field_text(node, "node_id") : "NODE") + '\n';
 }
 
 Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan) {

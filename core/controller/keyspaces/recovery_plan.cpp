@@ -68,8 +68,9 @@ Result<Survivors> choose_survivors(const RecoveryRequest& request, const Catalog
   std::erase_if(survivors, [&](const ReplicaInfo& r) { return members.find(r.node) == nullptr; });
   if (survivors.empty()) {
     return cannot_recover(*keyspace,
-                          "has no replica left: delete it, and restore a backup as in 'Restoring a "
-                          "keyspace' in docs/disaster-recovery.md");
+                          "has no replica left: if an old disk exists, see 'Salvaging a replica' "
+                          "in docs/keyspaces.md. Otherwise delete it, and restore a backup as in "
+                          "'Restoring a keyspace' in docs/disaster-recovery.md");
   }
   const auto chosen = request.from.empty()
                           ? survivors.begin()

@@ -114,8 +114,8 @@ Status Replica::recover_node(Start* start, bool salvages) {
     const bool is_first = options_.group == 0;  // its mark covers the others
     if (Status s = is_first ? mark_salvaged(options_.data_dir) : Status(); !s.ok()) return s;
     const raft::LogId last = restored->log.last();
-    KVS_LOG(kWarn, "server", "salvaging the log up to term={} index={}: {} can never rejoin",
-            last.term.value, last.index.value, options_.data_dir);
+    KVS_LOG(kWarn, "server", "salvaging the log up to term={} index={}{}", last.term.value,
+            last.index.value, is_first ? ": " + options_.data_dir + " can never rejoin" : "");
     restored->hard_state.commit = last.index;
   }
   known_commit_ = restored->hard_state.commit;
