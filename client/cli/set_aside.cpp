@@ -35,6 +35,12 @@ Result<std::vector<std::string>> content_names(const fs::path& dir) {
   return names;
 }
 
+void remove_content(const fs::path& dir) {
+  std::error_code error;
+  for (fs::directory_iterator it(dir, error), end; !error && it != end; it.increment(error))
+    fs::remove_all(it->path(), error);
+}
+
 Status move_entries(const std::vector<std::string>& names, const fs::path& from,
                     const fs::path& to) {
   for (const std::string& name : names) {
@@ -62,10 +68,11 @@ struct LockedContent {
   std::vector<tools::Descriptor> locks;
 };
 
-Result<LockedContent> lock_content(const fs::path& dir) {
+Result<LockedContent> lock_content(const fs::path& dir, bool has_own_lock = false) {
   LockedContent content;
   // The locks of this command, a node, its stores and etcd.
   for (const std::string name : {".", "LOCK", "log", "state", "member/snap/db"}) {
+    if (name == "." && has_own_lock) continue;
     const fs::path path = dir / name;
     const int mode = name == "." ? LOCK_EX : LOCK_SH;  // a restore may be reading etcd's database
     const int fd = content.locks.emplace_back(::open(path.c_str(), O_RDONLY | O_CLOEXEC)).get();
@@ -132,19 +139,26 @@ RestoreTarget::RestoreTarget(const Options& options)
   if (!options.restore.sets_aside || !fs::exists(data_dir_, ignored)) return;
   path_ /= wire::kNewDataName;
   is_temporary_ = true;
-  fs::remove_all(path_, ignored);  // left by an interrupted restore
+  lock_ = tools::Descriptor(::open(data_dir_.c_str(), O_RDONLY | O_CLOEXEC));
+  if (::flock(lock_.get(), LOCK_EX) != 0)
+    lock_ = tools::Descriptor();  // commit() reports the cause
+  was_interrupted_ = fs::exists(path_, ignored);
+  remove_content(path_);
 }
 
 RestoreTarget::~RestoreTarget() {
   std::error_code ignored;
-  if (is_temporary_) fs::remove_all(path_, ignored);
+  if (!is_temporary_) return;
+  remove_content(path_);
+  // The old files may be gone already.  Only this folder then keeps the server from starting empty.
+  if (!was_interrupted_) fs::remove(path_, ignored);
 }
 
 Status RestoreTarget::commit(Io& io) {
   if (!is_temporary_) return Status();
   Result<std::vector<std::string>> restored = content_names(path_);
   if (!restored) return restored.status();
-  Result<LockedContent> content = lock_content(data_dir_);
+  Result<LockedContent> content = lock_content(data_dir_, lock_.get() >= 0);
   if (!content) return content.status();
   is_temporary_ = false;  // after an error, the folder keeps the server from starting empty
   std::erase(content->names, wire::kNewDataName);

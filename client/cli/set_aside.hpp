@@ -6,6 +6,7 @@
 #include <string>
 
 #include "base/status.hpp"
+#include "common/scratch_file.hpp"
 #include "options.hpp"
 
 namespace kvstore::cli {
@@ -32,7 +33,9 @@ class RestoreTarget {
  private:
   const std::filesystem::path data_dir_;
   std::filesystem::path path_;
+  tools::Descriptor lock_;  // keeps other commands out of the temporary folder
   bool is_temporary_ = false;
+  bool was_interrupted_ = false;  // the folder is from an earlier restore
 };
 
 }  // namespace kvstore::cli

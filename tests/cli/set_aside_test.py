@@ -66,6 +66,8 @@ def test_interruption():
         equal(cli(f"data-dir set-aside {data}"), f"OK {data} is already empty\n")
         equal(sorted(os.listdir(data)), ["LOCK", "old-data-1"])
         (data / "new-data.tmp").mkdir()
+        (cli.dir / "bad").write_bytes((cli.dir / "one").read_bytes()[:-1])
+        cli(f"snapshot restore bad --set-aside --data-dir {data}", 5)
         refuses_to_start(cli.node)
         cli(f"snapshot restore one --set-aside --data-dir {data}")
         cli.node.start()
