@@ -15,6 +15,7 @@
 #include "seal/sealed_file.hpp"
 #include "set_aside.hpp"
 #include "wire/cluster_restore.hpp"
+#include "wire/disk_file.hpp"
 #include "wire/etcd_guard.hpp"
 #include "wire/replay_file.hpp"
 
@@ -133,13 +134,13 @@ Status write_small_file(const std::filesystem::path& dir, const char* name, Byte
 
 }  // namespace
 
-// The ballast of a node has half the size of its reserve.
 tools::DurableOutput restore_output(const std::filesystem::path& dir, const char* name) {
   const std::string path = (dir / name).string();
-  std::error_code error;
-  const uint64_t ballast_bytes = file_size(dir / "../../ballast", error);
-  const bool is_in_node = !error && dir.parent_path().filename() == wire::kKeyspaceRestoresName;
-  return {path, path + ".tmp", is_in_node ? 2 * ballast_bytes : 0};
+  if (dir.parent_path().filename() != wire::kKeyspaceRestoresName) return {path, path + ".tmp"};
+  std::ifstream in(dir / "../.." / wire::kDiskFileName);
+  Json disk = Json::parse(in, nullptr, /*allow_exceptions=*/false);
+  const bool has_reserve = disk.is_object() && disk["reserve_bytes"].is_number_unsigned();
+  return {path, path + ".tmp", has_reserve ? disk["reserve_bytes"].get<uint64_t>() : 0};
 }
 
 bool is_data_dir_used(const std::filesystem::path& dir) {

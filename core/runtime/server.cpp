@@ -1,6 +1,7 @@
 #include "runtime/server.hpp"
 
 #include <algorithm>
+#include <filesystem>
 
 #include <kvstore/sdk/text/host_port.hpp>
 
@@ -72,6 +73,7 @@ Status Server::Impl::start_parts() {
     return repair_if_damaged(s);
   if (Status s = hosted.start(identity); !s.ok()) return s;
   if (options.keeps_etcd_out) keep_etcd_out(options.data_dir);
+  blame.open(options.data_dir, options.node.disk_reserve_bytes);
   disk_monitor.start(
       {options.data_dir + "/log", options.data_dir + "/state", options.data_dir + "/journal"},
       std::bind_front(&Impl::on_disk_use, this));
@@ -288,18 +290,19 @@ void Server::Impl::on_disk_use(const DiskUse& use) {
   const uint64_t missing =
       wanted - std::min(wanted, available_bytes(use.free_bytes, needed, reserve));
   const std::vector<ReplicaSet::ReplicaPtr> others = hosted.running();
-  std::vector<std::string> folders{options.data_dir};
-  for (const ReplicaSet::ReplicaPtr& other : others) folders.push_back(other->folder());
-  blame.update(clock.now_ms(), folders, missing,
-               [](const std::string& folder) { return used_bytes_of(folder + "/state"); });
+  std::vector<std::string> folders{"."};
+  for (const ReplicaSet::ReplicaPtr& other : others)
+    folders.push_back("replicas" / std::filesystem::path(other->folder()).filename());
+  blame.update(clock.now_ms(), folders, missing, [this](const std::string& folder) {
+    return used_bytes_of(options.data_dir + '/' + folder + "/state");
+  });
   const auto pressure_on = [&](const std::string& folder) {
     return Replica::DiskPressure{needed, missing != 0, blame.is_bystander(folder)};
   };
   const std::vector<uint64_t>& used = use.used_bytes;  // the journal counts as log
-  replica.on_disk_use({use.free_bytes, {used[0] + used[2], used[1]}},
-                      pressure_on(options.data_dir));
-  for (const ReplicaSet::ReplicaPtr& other : others)
-    other->on_disk_use(use.free_bytes, pressure_on(other->folder()));
+  replica.on_disk_use({use.free_bytes, {used[0] + used[2], used[1]}}, pressure_on("."));
+  for (size_t i = 0; i < others.size(); ++i)
+    others[i]->on_disk_use(use.free_bytes, pressure_on(folders[i + 1]));
   maybe_end_repair();
 }
 

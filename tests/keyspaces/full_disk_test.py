@@ -107,6 +107,7 @@ def test_a_staged_restore_spares_the_reserve():
         assert all(put(node, "default", number) for number in range(100))
         client(node, "snapshot", "save", file)
         restore = "snapshot", "restore", file, "--data-dir", small_disk(node), "--as-keyspace=copy"
+        (small_disk(node) / "ballast").unlink()
         filler = fill_small_disk(node, 295)
         assert "reserve of 256 MiB" in client(node, *restore, code=5)
         filler.unlink()

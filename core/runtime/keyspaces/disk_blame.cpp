@@ -1,7 +1,16 @@
 #include "runtime/keyspaces/disk_blame.hpp"
 
 #include <algorithm>
+#include <cstdio>
+#include <fstream>
 #include <functional>
+
+#include <kvstore/sdk/text/json.hpp>
+
+#include <nlohmann/json.hpp>
+
+#include "runtime/data_dir/durable_file.hpp"
+#include "wire/disk_file.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
@@ -14,18 +23,40 @@ constexpr uint64_t kSuspicionMax = 10, kMainCauseSuspicion = 5;
 
 }  // namespace
 
+void DiskBlame::open(const std::string& data_dir, uint64_t reserve_bytes) {
+  path_ = data_dir + '/' + wire::kDiskFileName;
+  reserve_bytes_ = reserve_bytes;
+  if (const Result<std::string> text = read_whole_file(path_)) saved_ = *text;
+  auto file = sdk::parse_json<nlohmann::json>(saved_);
+  if (!file.is_object() || file["format"] != 1) return;
+  for (const auto& [replica, bytes] : file["old_bytes"].items()) {
+    if (bytes.is_number_unsigned()) usage_[replica].old_bytes = bytes;
+  }
+}
+
+void DiskBlame::save() {
+  nlohmann::json file{{"format", 1}, {"reserve_bytes", reserve_bytes_}};
+  for (const auto& [replica, usage] : usage_) file["old_bytes"][replica] = usage.old_bytes;
+  const std::string text = file.dump() + '\n', temporary = path_ + ".tmp";
+  if (text != saved_ && (std::ofstream(temporary) << text).flush() &&
+      std::rename(temporary.c_str(), path_.c_str()) == 0)
+    saved_ = text;
+}
+
 void DiskBlame::update(uint64_t now_ms, const std::vector<std::string>& replicas,
                        uint64_t missing_bytes, SizeOf size_of) {
-  const bool is_short = missing_bytes != 0;
+  const bool is_short = missing_bytes != 0, is_first = usage_.empty();
   std::erase_if(usage_,
                 [&](const auto& known) { return std::ranges::count(replicas, known.first) == 0; });
   for (const std::string& replica : replicas) {
-    const auto [usage, is_new] = usage_.try_emplace(replica);
-    if (is_short) continue;  // if its past is unknown, its whole size counts
-    if (is_new) usage->second.old_bytes = size_of(replica);
-    usage->second.suspicion = 0;
+    Usage& usage = usage_[replica];  // all of a new replica is growth
+    if (is_short) continue;
+    if (is_first) usage.old_bytes = size_of(replica);
+    usage.suspicion = 0;
   }
-  if (now_ms < measured_ms_ + (is_short ? kShortageMeasureIntervalMs : kMeasureIntervalMs)) return;
+  if (measured_ms_ != 0 &&
+      now_ms < measured_ms_ + (is_short ? kShortageMeasureIntervalMs : kMeasureIntervalMs))
+    return;
   measured_ms_ = now_ms;
   for (auto& [replica, usage] : usage_) {
     usage.bytes = size_of(replica);
@@ -33,6 +64,7 @@ void DiskBlame::update(uint64_t now_ms, const std::vector<std::string>& replicas
     if (!is_short) usage.old_bytes += usage.growth() / (kGrowthLifeMs / kMeasureIntervalMs);
   }
   find_causes(missing_bytes);
+  save();
 }
 
 void DiskBlame::find_causes(uint64_t missing_bytes) {

@@ -19,6 +19,8 @@ class DiskBlame {
  public:
   using SizeOf = FunctionRef<uint64_t(const std::string& replica)>;
 
+  // Reads wire::kDiskFileName, and keeps it current from now on.
+  void open(const std::string& data_dir, uint64_t reserve_bytes);
   // Call it at least once a second.  `missing_bytes` would end the shortage; 0: there is none.
   void update(uint64_t now_ms, const std::vector<std::string>& replicas, uint64_t missing_bytes,
               SizeOf size_of);
@@ -34,7 +36,10 @@ class DiskBlame {
   };
 
   void find_causes(uint64_t missing_bytes);
+  void save();
 
+  std::string path_, saved_;
+  uint64_t reserve_bytes_ = 0;
   std::map<std::string, Usage> usage_;
   uint64_t measured_ms_ = 0;
 };

@@ -4,9 +4,13 @@
 
 #include <doctest/doctest.h>
 
+#include "support/temp_dir.hpp"
+
 namespace kvstore::node::runtime::disk_blame_test {
 
 struct Disk {
+  Disk() { restart(); }
+  void restart() { (blame = {}).open(dir.path(), 256 << 20); }
   // Returns the replicas that are blamed afterwards.
   std::string run(uint64_t seconds, uint64_t missing_mib) {
     std::vector<std::string> names;
@@ -22,6 +26,7 @@ struct Disk {
 
   std::map<std::string, uint64_t> mib{{"a", 10'000}, {"b", 10}, {"c", 10}};
   uint64_t now_ms = 0;
+  kvstore::test::TempDir dir;
   DiskBlame blame;
 };
 
@@ -38,15 +43,20 @@ TEST_CASE_FIXTURE(Disk, "DiskBlame: growth counts, not size") {
   CHECK(run(1, 0) == "");
 }
 
-TEST_CASE_FIXTURE(Disk, "DiskBlame: old growth is forgotten") {
+TEST_CASE_FIXTURE(Disk, "DiskBlame: growth is forgotten with time, not at a restart") {
   run(1, 0);
   mib["b"] += 500;
   run(3 * 24 * 3'600, 0);
   mib["c"] += 100;
   CHECK(run(20, 50) == "c");
+  restart();
+  CHECK(run(20, 50) == "c");
+  mib["d"] = 200;
+  run(100, 0);
+  CHECK(run(20, 50) == "d");
 }
 
-TEST_CASE_FIXTURE(Disk, "DiskBlame: after a start on a full disk, size counts") {
+TEST_CASE_FIXTURE(Disk, "DiskBlame: if the past is unknown, size counts") {
   CHECK(run(20, 50) == "a");
   mib = {{"c", 10}};
   CHECK(run(1, 0) == "c");  // a single replica need not wait for a measurement
