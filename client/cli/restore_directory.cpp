@@ -3,6 +3,7 @@
 #include <cerrno>
 #include <cstring>
 #include <fstream>
+#include <sstream>
 
 #include <unistd.h>
 
@@ -125,6 +126,14 @@ Status place_chain(restore::MomentReader* reader, const seal::KeyPtr& key,
   return base.commit(/*replace=*/true);
 }
 
+// Reads a file of the node in which `dir` stages a keyspace.  The result is empty if that fails.
+Json read_node_file(const std::filesystem::path& dir, const char* name) {
+  std::ostringstream text;
+  text << std::ifstream(dir / "../.." / name).rdbuf();
+  const Json document = sdk::parse_json<Json>(text.str());
+  return document.is_object() ? document : Json::object();
+}
+
 Status write_small_file(const std::filesystem::path& dir, const char* name, Bytes text) {
   tools::DurableOutput file = restore_output(dir, name);
   if (Status s = file.open(); !s.ok()) return s;
@@ -137,10 +146,8 @@ Status write_small_file(const std::filesystem::path& dir, const char* name, Byte
 tools::DurableOutput restore_output(const std::filesystem::path& dir, const char* name) {
   const std::string path = (dir / name).string();
   if (dir.parent_path().filename() != wire::kKeyspaceRestoresName) return {path, path + ".tmp"};
-  std::ifstream in(dir / "../.." / wire::kDiskFileName);
-  Json disk = Json::parse(in, nullptr, /*allow_exceptions=*/false);
-  const bool has_reserve = disk.is_object() && disk["reserve_bytes"].is_number_unsigned();
-  return {path, path + ".tmp", has_reserve ? disk["reserve_bytes"].get<uint64_t>() : 0};
+  const Json reserve = read_node_file(dir, wire::kDiskFileName)["reserve_bytes"];
+  return {path, path + ".tmp", reserve.is_number_unsigned() ? reserve.get<uint64_t>() : 0};
 }
 
 bool is_data_dir_used(const std::filesystem::path& dir) {
@@ -190,8 +197,7 @@ Result<uint64_t> new_revision(const Options& options, uint64_t newest) {
 std::string next_step(const Options& options, uint64_t revision, const std::string& for_cluster) {
   const std::string starts = " starts at revision " + std::to_string(revision) + ".\n";
   if (options.as_keyspace.empty()) return "The new cluster" + starts + for_cluster + '\n';
-  std::ifstream in(std::filesystem::path(options.data_dir) / "../../node.json");
-  const Json node = Json::parse(in, nullptr, /*allow_exceptions=*/false);
+  const Json node = read_node_file(options.data_dir, "node.json");
   return "The new keyspace" + starts +
          (options.key_file.empty()
               ? ""

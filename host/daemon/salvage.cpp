@@ -17,6 +17,7 @@
 #include "runtime/data_dir/identity_file.hpp"
 #include "runtime/server.hpp"
 #include "seal/sealed_file.hpp"
+#include "wire/disk_file.hpp"
 #include "wire/old_data.hpp"
 
 namespace kvstore::host {
@@ -66,7 +67,7 @@ Status copy_node(const fs::path& from, const fs::path& to, const SalvageRequest&
   if (lock.fd < 0 && errno != ENOENT) return runtime::io_error("cannot read", from / "LOCK");
   if (lock.fd >= 0 && ::flock(lock.fd, LOCK_SH | LOCK_NB) != 0)
     return {Code::kBusy, "a node is using " + from.string() + ": stop it first"};
-  std::set<fs::path> skipped{runtime::Ballast::kFileName, "lost+found"};
+  std::set<fs::path> skipped{runtime::Ballast::kFileName, wire::kDiskFileName, "lost+found"};
   if (!request.keyspace.empty()) skipped.insert({"log", "state"});
   if (request.keyspace.empty() || request.skips_journal) skipped.insert("journal");
   fs::create_directory(to);

@@ -28,7 +28,7 @@ void DiskBlame::open(const std::string& data_dir, uint64_t reserve_bytes) {
   reserve_bytes_ = reserve_bytes;
   if (const Result<std::string> text = read_whole_file(path_)) saved_ = *text;
   auto file = sdk::parse_json<nlohmann::json>(saved_);
-  if (!file.is_object() || file["format"] != 1) return;
+  if (!file.is_object() || file["format"] != 1 || !file["old_bytes"].is_object()) return;
   for (const auto& [replica, bytes] : file["old_bytes"].items()) {
     if (bytes.is_number_unsigned()) usage_[replica].old_bytes = bytes;
   }
@@ -45,14 +45,14 @@ void DiskBlame::save() {
 
 void DiskBlame::update(uint64_t now_ms, const std::vector<std::string>& replicas,
                        uint64_t missing_bytes, SizeOf size_of) {
-  const bool is_short = missing_bytes != 0, is_first = usage_.empty();
+  const bool is_short = missing_bytes != 0;
   std::erase_if(usage_,
                 [&](const auto& known) { return std::ranges::count(replicas, known.first) == 0; });
   for (const std::string& replica : replicas) {
-    Usage& usage = usage_[replica];  // all of a new replica is growth
-    if (is_short) continue;
-    if (is_first) usage.old_bytes = size_of(replica);
-    usage.suspicion = 0;
+    const auto [usage, is_new] = usage_.try_emplace(replica);
+    if (is_short) continue;  // if its past is unknown, its whole size counts
+    if (is_new) usage->second.old_bytes = size_of(replica);
+    usage->second.suspicion = 0;
   }
   if (measured_ms_ != 0 &&
       now_ms < measured_ms_ + (is_short ? kShortageMeasureIntervalMs : kMeasureIntervalMs))

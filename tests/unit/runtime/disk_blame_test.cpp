@@ -51,9 +51,9 @@ TEST_CASE_FIXTURE(Disk, "DiskBlame: growth is forgotten with time, not at a rest
   CHECK(run(20, 50) == "c");
   restart();
   CHECK(run(20, 50) == "c");
-  mib["d"] = 200;
+  mib["d"] = 200;  // a restore has stayed out of the reserve
   run(100, 0);
-  CHECK(run(20, 50) == "d");
+  CHECK(run(20, 50) == "c");
 }
 
 TEST_CASE_FIXTURE(Disk, "DiskBlame: if the past is unknown, size counts") {
