@@ -66,19 +66,20 @@ def client(*arguments, **named):
     return done.stderr if done.returncode else done.stdout
 
 
-def refused_start(node):
-    done = subprocess.run(list(map(str, node.command())), capture_output=True, text=True,
+def run_server(node, *flags, code):
+    """Runs the node until it exits.  Returns its messages."""
+    done = subprocess.run([*map(str, node.command()), *flags], capture_output=True, text=True,
                           timeout=TIMEOUT, check=False)
-    assert done.returncode == 1, done
+    assert done.returncode == code, done
     return done.stderr
+
+
+def refused_start(node):
+    return run_server(node, code=1)
 
 
 def salvage(node, file, name, *flags, code=0):
-    """Returns the messages of the server."""
-    done = subprocess.run([*map(str, node.command()), "--salvage", file, "--salvage-keyspace", name, *flags],
-                          capture_output=True, text=True, timeout=TIMEOUT, check=False)
-    assert done.returncode == code, done
-    return done.stderr
+    return run_server(node, "--salvage", file, "--salvage-keyspace", name, *flags, code=code)
 
 
 def turn_auth_on(cluster):

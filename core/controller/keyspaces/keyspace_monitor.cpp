@@ -27,8 +27,9 @@ void KeyspaceMonitor::abandon_old_deletions() {
   const auto before = std::exchange(deletions_, {});
   for (const Keyspace& keyspace : catalog_->keyspaces) {
     if (!keyspace.quota.stays_empty) continue;
-    if (!before.contains(*deletions_.emplace(keyspace.group, keyspace.quota.version).first))
-      continue;
+    const std::pair deletion{keyspace.group, keyspace.quota.version};
+    deletions_.insert(deletion);
+    if (!before.contains(deletion)) continue;
     verbs_.change_automatically([name = keyspace.name](Placement* placement) {
       if (const Result<Keyspace*> found = placement->find(name)) (*found)->keep_empty(false);
     });

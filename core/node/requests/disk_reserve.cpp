@@ -137,7 +137,7 @@ bool DiskReserve::is_blamed() const {
          });
 }
 
-// A bystander's deletes push out as much old history as they add, so they still free space.
+// A bystander's deletes may not grow its history much, so that they still free space.
 uint64_t DiskReserve::spared_history_bytes() const {
   if (ctx_.now_ms() < blamed_until_ms_ || is_blamed()) return 0;
   return history_before_deletes_.value_or(ctx_.applied().history_bytes);

@@ -1,4 +1,4 @@
-// Decides which replicas have filled the node's disk.  Only those must give up their history.
+// Decides which replicas have filled the node's disk.  Only those must compact their history.
 //
 // They are the fewest whose recent growth explains the shortage.  If the growth of all does not
 // explain it, another program has filled the disk, and all must make room.
