@@ -286,7 +286,7 @@ void Server::Impl::on_disk_use(const DiskUse& use) {
   ballast.on_free_space(available_bytes(use.free_bytes, needed, reserve));
   each_replica([&needed](const Replica& one) { needed += one.disk_bytes_for_deletes(); });
   hosted.space().set_needed_bytes(needed);
-  const uint64_t wanted = reserve + reserve / 8;
+  const uint64_t wanted = sufficient_bytes(reserve);
   const uint64_t missing =
       wanted - std::min(wanted, available_bytes(use.free_bytes, needed, reserve));
   const std::vector<ReplicaSet::ReplicaPtr> others = hosted.running();

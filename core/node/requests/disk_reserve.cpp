@@ -114,8 +114,7 @@ std::string DiskReserve::shortage() const {
 
 bool DiskReserve::update() {
   const uint64_t reserve = ctx_.options().disk_reserve_bytes;
-  // Hysteresis: recover only somewhat above the reserve, to avoid flapping.
-  const bool low = available() < (space_.low ? reserve + reserve / 8 : reserve);
+  const bool low = available() < (space_.low ? sufficient_bytes(reserve) : reserve);
   const bool is_bystander =
       low && is_bystander_ && ctx_.applied().feature_level >= kv::kIsolationLevel;
   const raft::DiskSpace before = std::exchange(space_, {low, is_bystander});

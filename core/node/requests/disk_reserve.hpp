@@ -31,10 +31,15 @@ inline uint64_t available_bytes(uint64_t free_bytes, uint64_t needed_bytes, uint
   return free_bytes - std::min(free_bytes, excess);
 }
 
+// Returns the available space that ends a shortage. It exceeds the reserve, to avoid flapping.
+inline uint64_t sufficient_bytes(uint64_t reserve) {
+  return reserve + reserve / 8;
+}
+
 // Returns how much of the available space a copy of a whole replica may take. It stays clear of the
 // reserve, where the other keyspaces would refuse puts.
 inline uint64_t room_for_copies(uint64_t available, uint64_t reserve) {
-  return available - std::min(available, reserve + reserve / 8);
+  return available - std::min(available, sufficient_bytes(reserve));
 }
 
 class DiskReserve {

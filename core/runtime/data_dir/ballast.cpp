@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/log.hpp"
+#include "node/requests/disk_reserve.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -23,7 +24,7 @@ void Ballast::on_free_space(uint64_t free_bytes) {
     KVS_LOG(kError, "disk", "only {} MiB are available: released {} MiB by deleting {}",
             free_bytes >> 20, bytes_ >> 20, path_);
     release();
-  } else if (!held_ && bytes_ > 0 && free_bytes >= reserve_bytes_ + reserve_bytes_ / 8 + bytes_) {
+  } else if (!held_ && bytes_ > 0 && free_bytes >= sufficient_bytes(reserve_bytes_) + bytes_) {
     take();
   }
 }
