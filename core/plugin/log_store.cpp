@@ -134,6 +134,11 @@ Result<uint64_t> LogStore::term(uint64_t index) const {
   return term;
 }
 
+Status LogStore::scrub() const {
+  KVS_ASSERT(is_open());
+  return scrub_with(handle_->table->get_extension(handle_->log, KVS_SCRUB_ID), "log.scrub");
+}
+
 uint64_t LogStore::disk_bytes_needed() const {
   KVS_ASSERT(is_open());
   return needed_bytes_of(handle_->table->get_extension(handle_->log, KVS_DISK_SPACE_ID));

@@ -54,6 +54,8 @@ class LogStore {
   Result<uint64_t> term(uint64_t index) const;
   // Returns storage engine statistics as a JSON object.
   Result<std::string> stats() const;
+  // Calls kvs_scrub.step.  END after a cycle, or if the plugin lacks it.  One thread at a time.
+  Status scrub() const;
   // Returns kvs_disk_space.needed_bytes, or 0 if the plugin does not report it.  [any-thread]
   uint64_t disk_bytes_needed() const;
   // Returns true if the plugin offers kvs_log_shared.

@@ -10,6 +10,7 @@
 #include "plugin/options.hpp"
 #include "plugin/sealed.hpp"
 #include "plugin/slice.hpp"
+#include "plugin/status.hpp"
 
 namespace kvstore::plugin {
 
@@ -56,6 +57,14 @@ kvs_status open_storage(const Table** table, const kvs_host* host, const Storage
 inline uint64_t needed_bytes_of(const void* extension) {
   const auto* space = static_cast<const kvs_disk_space*>(extension);
   return space != nullptr && KVS_HAS(space, needed_bytes) ? space->needed_bytes(space->ctx) : 0;
+}
+
+// Calls the extension kvs_scrub. END if there is none.
+inline Status scrub_with(const void* extension, std::string_view doing) {
+  const auto* scrub = static_cast<const kvs_scrub*>(extension);
+  if (scrub == nullptr || !KVS_HAS(scrub, step)) return Status(Code::kEnd);
+  CallError error;
+  return error.status(scrub->step(scrub->ctx, error.raw()), doing);
 }
 
 }  // namespace kvstore::plugin

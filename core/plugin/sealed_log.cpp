@@ -134,7 +134,8 @@ constexpr kvs_log_api kTable = {
     .get_extension = [](kvs_log* handle, const char* id) noexcept -> const void* {
       // Another extension could bypass the encryption.
       const std::string_view wanted(id);
-      if (wanted != KVS_DISK_SPACE_ID && wanted != KVS_LOG_SHARED_ID) return nullptr;
+      if (wanted != KVS_DISK_SPACE_ID && wanted != KVS_SCRUB_ID && wanted != KVS_LOG_SHARED_ID)
+        return nullptr;
       return self(handle).table->get_extension(self(handle).inner, id);
     },
     .write = write,

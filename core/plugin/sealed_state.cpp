@@ -267,7 +267,8 @@ constexpr Api kTable = {
     .close = pass_and_free<&Api::close>,
     .get_extension = [](kvs_state* handle, const char* id) noexcept -> const void* {
       // Another extension could bypass the encryption.
-      if (std::string_view(id) != KVS_DISK_SPACE_ID) return nullptr;
+      const std::string_view wanted(id);
+      if (wanted != KVS_DISK_SPACE_ID && wanted != KVS_SCRUB_ID) return nullptr;
       return self(handle).table->get_extension(self(handle).inner, id);
     },
     .write = write,

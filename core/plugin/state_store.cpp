@@ -454,6 +454,11 @@ void StateStore::upgrade() {
   upgrade_format(handle_->table, handle_->state);
 }
 
+Status StateStore::scrub() const {
+  KVS_ASSERT(is_open());
+  return scrub_with(handle_->table->get_extension(handle_->state, KVS_SCRUB_ID), "state.scrub");
+}
+
 uint64_t StateStore::disk_bytes_needed() const {
   KVS_ASSERT(is_open());
   return needed_bytes_of(handle_->table->get_extension(handle_->state, KVS_DISK_SPACE_ID));

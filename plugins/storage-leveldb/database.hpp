@@ -16,6 +16,7 @@
 #include "env.hpp"
 #include "options.hpp"
 #include "reclaimer.hpp"
+#include "scrubber.hpp"
 #include "space_budget.hpp"
 #include "write_batch.hpp"
 
@@ -76,6 +77,8 @@ class Database {
   // Returns false if the key does not exist.  Reads the newest value if `snapshot` is null.
   bool get(std::string_view key, const Snapshot* snapshot, std::string* value);
   std::unique_ptr<leveldb::Iterator> iterate(const Snapshot* snapshot);
+  // See Scrubber.
+  bool scrub_step() { return scrubber_.step(*db_, dir_); }
   // See SafeEnv.
   void wait_for_space(bool on) { env_.wait_for_space(on); }
   const std::atomic<bool>* waits_for_space() const { return env_.waits_for_space(); }
@@ -113,6 +116,7 @@ class Database {
   uint64_t memtable_bytes_ = 0;  // written since limit_memtable() last started a memtable
   std::unique_ptr<SpaceBudget> space_;
   std::unique_ptr<Reclaimer> reclaimer_;
+  Scrubber scrubber_;
 };
 
 }  // namespace kvstore::storage_leveldb

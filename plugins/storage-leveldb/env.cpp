@@ -295,6 +295,25 @@ Status SafeEnv::prepare_files(const std::string& dir) {
   });
 }
 
+void SafeEnv::check_synced_files(const std::string& dir) {
+  // LevelDB begins a new MANIFEST only when it opens a database.
+  const std::optional<SyncedFile> manifest = read_record(dir, kTablesRecord);
+  if (manifest && sdk::read_file(dir + "/CURRENT") != manifest->name + "\n")
+    throw sdk::Error(KVS_E_CORRUPT, dir + "/CURRENT does not name " + manifest->name);
+  for (const char* record : {kWalRecord, kTablesRecord}) {
+    const std::optional<SyncedFile> before = read_record(dir, record);
+    if (!before) continue;
+    const std::string path = dir + "/" + before->name;
+    const bool exists = std::filesystem::exists(path);
+    // A file is removed only after the record has named its successor.
+    const std::optional<SyncedFile> after = read_record(dir, record);
+    if (!after || after->name != before->name) continue;
+    if (!exists) throw sdk::Error(KVS_E_CORRUPT, path + " is missing");
+    // A read that overlaps an update can mix the digits of two sizes.
+    check_prefix(path, std::min(before->bytes, after->bytes).value_or(0));
+  }
+}
+
 Status SafeEnv::RenameFile(const std::string& from, const std::string& to) {
   Status status = target()->RenameFile(from, to);
   return status.ok() ? sync_parent_dir(to) : status;

@@ -55,6 +55,8 @@ class SafeEnv : public leveldb::EnvWrapper {
   // the MANIFEST is missing or shorter than its synced size.  LevelDB would not notice, and would
   // lose data.  Also truncates torn writes after the synced size; see torn_tail.hpp.
   static leveldb::Status prepare_files(const std::string& dir);
+  // Throws CORRUPT if the synced part of these files is damaged.  The database may be in use.
+  static void check_synced_files(const std::string& dir);
 
   // Sets whether writes block while the disk is full (the default).  Turn this off to close the
   // database, and during a restore, because the live database may need the space.

@@ -34,6 +34,7 @@ class Log {
   // Returns COMPACTED below the base, and END above the last entry.
   kvs_status term(uint64_t index, uint64_t* term);
   std::string stats();
+  bool scrub_step() { return db_->scrub_step(); }
   uint64_t disk_bytes_needed() const noexcept { return db_->space().needed_bytes(0); }
 
  private:

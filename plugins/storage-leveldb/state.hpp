@@ -57,6 +57,7 @@ class State {
   void upgrade() noexcept { write_back_.upgrade(); }
   bool is_upgraded() const { return write_back_.is_upgraded(); }
   std::string stats();
+  bool scrub_step() { return write_back_.current().db->scrub_step(); }
   uint64_t disk_bytes_needed() const noexcept { return write_back_.disk_bytes_needed(); }
 
   Layers view() const { return write_back_.view(); }

@@ -111,4 +111,10 @@ void check_intact(const std::string& path) {
   check_synced(path, end_of_records(fd.get(), path), size_of(fd.get(), path));
 }
 
+void check_prefix(const std::string& path, uint64_t synced_bytes) {
+  const sdk::Fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  if (fd.get() >= 0) return check_synced(path, end_of_records(fd.get(), path), synced_bytes);
+  if (errno != ENOENT) throw sdk::system_error("open", path, errno);
+}
+
 }  // namespace kvstore::storage_leveldb

@@ -18,4 +18,7 @@ void truncate_torn_tail(const std::string& path, uint64_t synced_bytes);
 // Verifies a file that was synced completely.  Throws CORRUPT if any record is damaged.
 void check_intact(const std::string& path);
 
+// Verifies the synced records of a file that is in use, unless it has been removed.
+void check_prefix(const std::string& path, uint64_t synced_bytes);
+
 }  // namespace kvstore::storage_leveldb

@@ -16,6 +16,7 @@
 
 #include "pair_writer.hpp"
 #include "reader_pool.hpp"
+#include "scrubber.hpp"
 #include "sqlite.hpp"
 
 namespace kvstore::storage_sqlite {
@@ -70,6 +71,7 @@ class Generation {
   void sync();
   kvs_status get_many(uint32_t table, std::span<const kvs_slice> keys, sdk::FoundSink out);
   sdk::Applied mark();
+  bool scrub_step() { return scrubber_.step(path_); }
 
   StateReaderPool& readers() { return *readers_; }
   sdk::GenerationDir& dir() { return dir_; }
@@ -88,6 +90,7 @@ class Generation {
   const std::string path_;
   const Options options_;
   sdk::GarbageShare garbage_share_;
+  Scrubber scrubber_;  // before the connections
 
   std::mutex writer_mutex_;  // guards the writer connection and its statements
   std::unique_ptr<Connection> writer_;

@@ -311,6 +311,10 @@ kvs_status Log::term(uint64_t index, uint64_t* term) {
   return KVS_OK;
 }
 
+bool Log::scrub_step() {
+  return scrubber_.step(db_dir_ + kLogFile);
+}
+
 std::string Log::stats() {
   const sdk::LogState s = state();
   return nlohmann::json{{"engine", "sqlite"},

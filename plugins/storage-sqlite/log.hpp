@@ -11,6 +11,7 @@
 
 #include "open_mark.hpp"
 #include "reader_pool.hpp"
+#include "scrubber.hpp"
 #include "sqlite.hpp"
 
 namespace kvstore::storage_sqlite {
@@ -42,6 +43,7 @@ class Log {
   // Returns COMPACTED below the base, and END above the last entry.
   kvs_status term(uint64_t index, uint64_t* term);
   std::string stats();
+  bool scrub_step();
 
  private:
   void open_database(bool create);
@@ -58,6 +60,7 @@ class Log {
   sdk::FailureLatch& latch_;
   sdk::GarbageShare garbage_share_;
   std::string db_dir_;
+  Scrubber scrubber_;  // before the connections
 
   std::unique_ptr<Connection> writer_;
   Statement put_meta_, insert_, truncate_, delete_range_, delete_all_;

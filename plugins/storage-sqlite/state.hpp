@@ -27,6 +27,7 @@ class State {
   kvs_log_id sync();
   kvs_status get_many(uint32_t table, std::span<const kvs_slice> keys, sdk::FoundSink out);
   std::string stats();
+  bool scrub_step() { return current()->scrub_step(); }
   uint64_t disk_bytes_needed() noexcept { return current()->checkpoint_growth(); }
 
   // Returns the current generation.

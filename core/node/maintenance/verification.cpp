@@ -153,7 +153,10 @@ void Verification::ask_members(const PassPtr& pass, const ProposalOutcome& check
 void Verification::end_part(uint64_t index) {
   next_part_ms_ = ctx_.now_ms() + kPartPauseMs;
   std::erase_if(pass_->members, [](const auto& member) { return member.second.hash.empty(); });
-  if (newest_.index != index || !pass_->members.contains(ctx_.identity().id)) return pass_.reset();
+  if (newest_.index != index || !pass_->members.contains(ctx_.identity().id)) {
+    KVS_LOG(kWarn, "node", "the verification begins again, because a part has failed or timed out");
+    return pass_.reset();
+  }
   pass_->part = newest_.next_part;
   const raft::Configuration& configuration = ctx_.raft().configuration();
   std::map<std::string, size_t> voters;  // by hash

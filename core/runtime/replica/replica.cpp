@@ -141,7 +141,8 @@ void Replica::build_workers(raft::NodeId self, const Role& role) {
   const auto report = [this](const kv::StateHash& hash) {
     post([hash](Node& node) { node.on_part_hash(hash); });
   };
-  StoreVerifier* const verifier = &verifier_.emplace(&log_store_, process_.pool, report, fatal);
+  StoreVerifier* const verifier =
+      &verifier_.emplace(&log_store_, &state_store_, process_.pool, report, fatal);
   apply_thread_ = std::make_unique<ApplyThread>(
       &state_store_, machine_.get(), process_.pool,
       ApplyThread::Callbacks{[this](const AppliedReport& r) {

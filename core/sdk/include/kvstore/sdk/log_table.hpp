@@ -17,6 +17,7 @@
 //     kvs_status term(uint64_t index, uint64_t* term);       // OK, COMPACTED or END
 //     std::string stats();                                   // optional; a JSON object
 //     uint64_t disk_bytes_needed() noexcept;                 // optional; see kvs_disk_space
+//     bool scrub_step();                                     // optional; see kvs_scrub; false: END
 //
 //     static constexpr bool kSharesSyncs = true;             // optional; see kvs_log_shared
 //   };
@@ -152,12 +153,12 @@ struct LogHandle {
     constexpr bool kIsShared = requires {
       requires Log::kSharesSyncs;
     };
-    return kIsShared && id == KVS_LOG_SHARED_ID ? &kShared : disk_space.extension(id);
+    return kIsShared && id == KVS_LOG_SHARED_ID ? &kShared : extensions.find(id);
   }
 
   FailureLatch latch;
   Log log;
-  const DiskSpace disk_space{log};
+  const StoreExtensions extensions{log};
 };
 
 }  // namespace detail

@@ -9,6 +9,7 @@
 //     kvs_log_id sync();    // concurrent with everything; returns the durable mark
 //     std::string stats();  // optional; a JSON object
 //     uint64_t disk_bytes_needed() noexcept;  // optional; see kvs_disk_space
+//     bool scrub_step();                      // optional; see kvs_scrub; false: END
 //     // Optional, on the writer's thread.  Without it, get_many() opens a View.
 //     kvs_status get_many(uint32_t table, std::span<const kvs_slice> keys, sdk::FoundSink out);
 //   };
@@ -135,7 +136,7 @@ struct StateAdapter {
         : state(storage_options(host, options, latch)), mark(View(state).applied().at) {}
     FailureLatch latch;
     State state;
-    const DiskSpace disk_space{state};
+    const StoreExtensions extensions{state};
     kvs_log_id mark;  // only the writer uses it
   };
   struct ViewHandle {
@@ -336,7 +337,7 @@ constexpr kvs_state_api state_table(kvs_storage_format format = {}) {
   t.open = Adapter::open;
   t.close = Adapter::close;
   t.get_extension = [](kvs_state* s, const char* id) noexcept {
-    return Adapter::of(s).disk_space.extension(id);
+    return Adapter::of(s).extensions.find(id);
   };
   t.write = Adapter::write;
   t.sync = Adapter::sync;

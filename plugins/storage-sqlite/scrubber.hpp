@@ -1,0 +1,36 @@
+// kvs_scrub for one database.  Only rows have checksums, and the host's reads check those.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include <kvstore/sdk/file.hpp>
+#include <kvstore/sdk/page_cache.hpp>
+
+#include "sqlite.hpp"
+
+namespace kvstore::storage_sqlite {
+
+// It must outlive all connections: closing any descriptor of the database releases SQLite's locks.
+// The write-ahead file has no locks.
+class Scrubber {
+ public:
+  // Returns false at the end of a cycle.
+  bool step(const std::string& path) {
+    if (database_.get() < 0) database_ = sdk::Fd::open(path, O_RDONLY);
+    const std::string wal = path + "-wal";
+    if (database_end_ + wal_end_ == 0) {
+      database_end_ = size_of_file(path);
+      wal_end_ = size_of_file(wal);
+    }
+    database_end_ = sdk::reload_pages(database_.get(), database_end_);
+    if (wal_end_ != 0) wal_end_ = sdk::reload_pages(sdk::Fd::open(wal, O_RDONLY).get(), wal_end_);
+    return database_end_ + wal_end_ != 0;
+  }
+
+ private:
+  sdk::Fd database_;
+  uint64_t database_end_ = 0, wal_end_ = 0;  // of the parts that remain in this cycle
+};
+
+}  // namespace kvstore::storage_sqlite
