@@ -63,6 +63,9 @@ constexpr Flag kFlags[] = {
 constexpr Flag kWithoutJournal = {
     "--salvage-without-journal", "KVSTORE_SALVAGE_WITHOUT_JOURNAL", nullptr, nullptr,
     "With --salvage-keyspace: ignore a damaged journal, which can lose the newest writes"};
+constexpr Flag kSalvageDamaged = {
+    "--salvage-damaged", "KVSTORE_SALVAGE_DAMAGED", nullptr, nullptr,
+    "With --salvage: try even if the data was found damaged, or differs from that of the cluster"};
 constexpr Flag kBootstrap = {
     "--bootstrap", "KVSTORE_BOOTSTRAP", "bootstrap", nullptr,
     "Create a new single-node cluster. If kvstore-client restored a snapshot or a backup into the "
@@ -82,8 +85,9 @@ constexpr Flag kPrintConfig = {"--print-config", "KVSTORE_PRINT_CONFIG", nullptr
                                "Print the effective configuration, then exit"};
 constexpr Flag kListPlugins = {"--list-plugins", "KVSTORE_LIST_PLUGINS", nullptr, nullptr,
                                "List the plugins in the plugin directory, then exit"};
-constexpr Flag kSwitches[] = {kWithoutJournal, kBootstrap,   kHoldLevel,   kWatchConfig,
-                              kDetailedExit,   kCheckConfig, kPrintConfig, kListPlugins};
+constexpr Flag kSwitches[] = {kWithoutJournal, kSalvageDamaged, kBootstrap,
+                              kHoldLevel,      kWatchConfig,    kDetailedExit,
+                              kCheckConfig,    kPrintConfig,    kListPlugins};
 
 enum class Origin { kEnvironment, kFlag };
 
@@ -287,6 +291,11 @@ Status read_salvage_flags(const Settings& settings, SalvageRequest* out) {
   const Result<bool> skips_journal = is_on(settings, kWithoutJournal);
   if (!skips_journal) return skips_journal.status();
   out->skips_journal = *skips_journal;
+  const Result<bool> accepts_damage = is_on(settings, kSalvageDamaged);
+  if (!accepts_damage) return accepts_damage.status();
+  out->accepts_damage = *accepts_damage;
+  if (*accepts_damage && !settings.find(flag("--salvage")))
+    return invalid("--salvage-damaged needs --salvage FILE");
   const auto keyspace = settings.find(flag("--salvage-keyspace"));
   if (!keyspace)
     return *skips_journal ? invalid("--salvage-without-journal needs --salvage-keyspace")

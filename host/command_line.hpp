@@ -24,6 +24,7 @@ struct SalvageRequest {
   std::string file;
   std::string keyspace;  // empty: `default`
   bool skips_journal = false;
+  bool accepts_damage = false;
 };
 
 struct CommandLine {

@@ -26,17 +26,20 @@ namespace {
 namespace fs = std::filesystem;
 namespace runtime = node::runtime;
 
-Status check_source(const std::string& data_dir, const std::string& keyspace,
-                    const fs::path& file) {
+Status check_source(const std::string& data_dir, const SalvageRequest& request) {
+  const fs::path file = fs::absolute(request.file);
   const auto identity = runtime::read_identity(data_dir);
   if (!identity) return identity.status();
+  if (!*identity && fs::exists(data_dir + "/log"))
+    return invalid(data_dir + "/node.json is missing, and a salvage needs it");
   if (!*identity || (*identity)->cluster == runtime::IdentityFile().cluster)
     return invalid(data_dir + " has no data of a cluster");
   if (fs::exists(file)) return invalid(file.string() + " already exists");
   if (*fs::relative(file, data_dir).begin() != "..")
     return invalid(file.string() + " must be outside the data directory");
-  return keyspace.empty() ? runtime::check_not_damaged(data_dir, /*salvages=*/true)
-                          : runtime::check_keyspace_not_damaged(data_dir, keyspace);
+  if (request.accepts_damage) return Status();
+  return request.keyspace.empty() ? runtime::check_not_damaged(data_dir, /*salvages=*/true)
+                                  : runtime::check_keyspace_not_damaged(data_dir, request.keyspace);
 }
 
 // The copy must be writable even if the original is not.
@@ -60,6 +63,18 @@ void copy_replicas(const fs::path& from, const fs::path& to, const std::string& 
   }
 }
 
+void remove_damage_marks(const fs::path& copy, const fs::path& original) {
+  const Result<std::string> damage = runtime::damage_of(copy);
+  if (damage && !damage->empty())
+    KVS_LOG(kWarn, "server",
+            "ignoring the damage in {}, whose data may differ from the cluster's: {}",
+            original.string(), *damage);
+  fs::remove(copy / runtime::kDamageMarkName);
+  std::error_code has_none;
+  for (const fs::directory_entry& replica : fs::directory_iterator(copy / "replicas", has_none))
+    remove_damage_marks(replica, original / "replicas" / replica.path().filename());
+}
+
 // Copies only the stores that the keyspace needs, because the others may be large or unreadable.
 Status copy_node(const fs::path& from, const fs::path& to, const SalvageRequest& request) {
   // DataDirLock would need write access.
@@ -79,6 +94,7 @@ Status copy_node(const fs::path& from, const fs::path& to, const SalvageRequest&
       copy_tree(entry, to / name);
     }
   }
+  if (request.accepts_damage) remove_damage_marks(to, from);
   return runtime::write_durable_file(to, "SALVAGE", "");
 }
 
@@ -125,8 +141,7 @@ Status salvage(runtime::ProcessOptions options, const SalvageRequest& request) {
   std::string work;
   Status status;
   try {
-    if (Status s = check_source(options.data_dir, request.keyspace, fs::absolute(file)); !s.ok())
-      return s;
+    if (Status s = check_source(options.data_dir, request); !s.ok()) return s;
     if (!fs::create_directory(file + ".work"))
       return invalid(file +
                      ".work already exists: delete it if an interrupted salvage has left it");

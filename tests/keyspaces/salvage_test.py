@@ -111,6 +111,21 @@ def test_damage_that_has_stopped_the_node():
         check_salvage(cluster, node)
 
 
+def test_marked_data_is_saved_on_request_if_it_is_readable():
+    with Cluster() as cluster:
+        node = stopped_node(cluster)
+        flip_a_bit_of_the_value(node, "replicas/bad.*/state")
+        for folder in node.data_dir, *node.data_dir.glob("replicas/*"):
+            (folder / "DAMAGED").write_text("the leader contradicts it\n")
+        before = files_of(node.data_dir)
+        for name in "default", "good":
+            assert "--salvage-damaged" in salvage(node, cluster.dir / name, name, code=1)
+            assert "may differ" in salvage(node, cluster.dir / name, name, "--salvage-damaged")
+            assert VALUE[1000:1064] in (cluster.dir / name).read_bytes()
+        salvage(node, cluster.dir / "bad", "bad", "--salvage-damaged", code=1)
+        assert files_of(node.data_dir) == before
+
+
 def test_a_refused_salvage_does_not_advise_deleting_data():
     with Cluster() as cluster:
         node = stopped_node(cluster)

@@ -20,12 +20,12 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr const char* kDamageMarkName = "DAMAGED";
 constexpr const char* kRepairMarkName = "REPAIR";
 constexpr const char* kSalvagedText =
     "it was started with the file SALVAGE, so its state may have uncommitted writes";
 // There may be no peers left to rebuild the node from.
 constexpr const char* kSalvageAdvice = "try another node";
+constexpr const char* kMarkedSalvageAdvice = "try another node, or --salvage-damaged";
 
 // Returns the prefix that in_keyspace() gave to `cause`, or "" if it concerns the whole node.
 std::string scope_of(const std::string& cause) {
@@ -140,7 +140,7 @@ Status check_not_damaged(const std::string& data_dir, bool salvages) {
   const std::string& why = can_salvage ? causes->front() : *of_node;
   return {Code::kCorrupt,
           fmt::format("{} was found damaged ({}); {}", data_dir, why,
-                      salvages ? kSalvageAdvice : rebuild_advice(data_dir)),
+                      salvages ? kMarkedSalvageAdvice : rebuild_advice(data_dir)),
           Reason::kMarkedDamaged};
 }
 
@@ -150,8 +150,8 @@ Status check_keyspace_not_damaged(const std::string& data_dir, const std::string
   const std::string scope = fmt::format("keyspace '{}': ", keyspace);
   const auto found = std::ranges::find(*causes, scope, scope_of);
   if (found == causes->end()) return Status();
-  return corrupt(
-      fmt::format("{}/{} lists it: {}", data_dir, kDamageMarkName, found->substr(scope.size())));
+  return corrupt(fmt::format("{}/{} lists it, so it needs --salvage-damaged: {}", data_dir,
+                             kDamageMarkName, found->substr(scope.size())));
 }
 
 std::string rebuild_advice(const std::string& data_dir) {
@@ -164,10 +164,10 @@ std::string rebuild_advice(const std::string& data_dir) {
             "'Recovering from failures' in docs/keyspaces.md); "
           : "";
   return fmt::format(
-      "{}to rebuild the node from its peers, remove it from the cluster (DELETE "
-      "/api/v1/cluster/nodes/NAME), empty {} and add it again{}. Keep a copy of the directory "
+      "{}to rebuild the node from its peers, run 'kvstore-client data-dir set-aside {}', start it "
+      "without --bootstrap, and run 'kvstore-client member rebuild NAME'. Keep the old files "
       "until you have checked that the other members have all data",
-      first, data_dir, wire::kHowToEmpty);
+      first, data_dir);
 }
 
 }  // namespace kvstore::node::runtime

@@ -13,6 +13,8 @@
 
 namespace kvstore::node::runtime {
 
+inline constexpr const char* kDamageMarkName = "DAMAGED";
+
 // Adds the reason to the file DAMAGED in the directory. Best effort: the disk may have failed.
 void mark_damaged(const std::string& data_dir, const Status& why);
 

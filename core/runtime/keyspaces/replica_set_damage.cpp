@@ -47,8 +47,9 @@ Status ReplicaSet::salvage(const std::string& name, const Identity& identity,
   if (keyspace == nullptr) return keyspace_not_found(name);
   for (const auto& [id, folder] : folders_) {
     if (keyspace->find(id) == nullptr || id > record.newest_created) continue;
-    if (omitted_.contains(id) || is_damaged(id))
-      return corrupt(folder + " is damaged; try another node");
+    if (is_damaged(id))
+      return corrupt(folder + " was found damaged; try another node, or --salvage-damaged");
+    if (omitted_.contains(id)) return corrupt(folder + " is damaged; try another node");
     return read_survivor({*keyspace, id, options_for(*keyspace, id), identity}, shared_process(),
                          *keys_, always_continue,
                          [&](const SnapshotSource& source) { return source(sink); });

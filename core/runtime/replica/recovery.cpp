@@ -55,18 +55,16 @@ Result<raft::Restored> recover(plugin::LogStore* log, plugin::StateStore* state,
   if (mark->index < log_state.base.index) {
     return Status(
         Code::kCorrupt,
-        fmt::format("the state ends at index {} but the log begins after {}: the state lost data; "
-                    "remove this node, empty its data directory and add it again",
+        fmt::format("the state ends at index {} but the log begins after {}: the state lost data",
                     mark->index, log_state.base.index));
   }
   // A node learns a term before it applies anything, and the log keeps the term across resets.
   if (mark->index > 0 && log_state.hard.term == 0) {
     return Status(
         Code::kCorrupt,
-        fmt::format(
-            "the log is empty but the state is at index {}: the log was lost, and with it "
-            "this node's votes; remove this node, empty its data directory and add it again",
-            mark->index));
+        fmt::format("the log is empty but the state is at index {}: the log was lost, and with it "
+                    "this node's votes",
+                    mark->index));
   }
   Result<bool> fits = holds(*log, log_state, out.applied);
   if (!fits) return fits.status();

@@ -387,7 +387,7 @@ void contradicted(const std::string& engine) {
     CHECK(node.wait_exit() > 0);
     const std::string said = node.log().substr(said_before);
     CHECK(contains(said, words));
-    CHECK(contains(said, "remove it from the cluster"));
+    CHECK(contains(said, "kvstore-client member rebuild"));
   }
   fixture.check_others();
   rebuild(fixture);

@@ -16,7 +16,7 @@ TEST_CASE("a marked directory is not trusted") {
   Status refused = check_not_damaged(dir.path());
   CHECK(refused.code() == Code::kCorrupt);
   CHECK(refused.message().find("entry 7: wrong checksum") != std::string::npos);
-  CHECK(refused.message().find("empty " + dir.path()) != std::string::npos);
+  CHECK(refused.message().find("set-aside " + dir.path()) != std::string::npos);
 }
 
 TEST_CASE("a salvage tolerates a mark only while all damage is in keyspaces") {
