@@ -106,12 +106,14 @@ int run_cluster_recover(const Options& options, client::Client& client, Io& io) 
 }
 
 void print_recovery(const std::string& name, const client::Recovery& plan, Io& io) {
-  print_survivors(plan.survivors, io);
+  const bool restores = plan.survivors.empty();
+  if (!restores) print_survivors(plan.survivors, io);
   io.out << fmt::format(
-      "Plan: copy the replica on {0} to new replicas on {1}.\n"
-      "Writes that did not reach {0} are lost, and so is the history.\n"
+      "Plan: copy the {0} on {1} to new replicas on {2}.\n"
+      "Writes and changes of users that this {0} lacks are lost, and so is the history.\n"
       "The keyspace gets a new cluster id: restart its clients, backup agents and mirrors.\n",
-      escape(plan.from), escape(fmt::format("{}", fmt::join(plan.nodes, ", "))));
+      restores ? "backup" : "replica", escape(plan.from),
+      escape(fmt::format("{}", fmt::join(plan.nodes, ", "))));
   if (plan.nodes.size() < plan.replicas_before) {
     io.out << fmt::format(
         "Too few nodes can take a replica. Later, run 'kvstore-client keyspace update {} "
@@ -121,12 +123,14 @@ void print_recovery(const std::string& name, const client::Recovery& plan, Io& i
   io.out.flush();
 }
 
-client::Error failed_recovery(const client::Keyspace& keyspace) {
+client::Error failed_recovery(const client::Keyspace& keyspace, const client::Recovery& plan) {
   for (const client::Keyspace::Replica& replica : keyspace.replicas) {
     if (replica.problem.empty()) continue;
     return {client::ErrorKind::kRefused, "recovery_failed",
-            fmt::format("{}: {}. Repeat the command, or choose another survivor with --from",
-                        replica.node_id, replica.problem)};
+            fmt::format("{}: {}{}", replica.node_id, replica.problem,
+                        plan.survivors.empty() ? ""
+                                               : ". Repeat the command, choose another survivor "
+                                                 "with --from, or use a backup with --restore-on")};
   }
   return {client::ErrorKind::kNoLeader, "unreachable",
           "the recovery has started, but " + problem_of(keyspace)};
@@ -135,13 +139,19 @@ client::Error failed_recovery(const client::Keyspace& keyspace) {
 int run_keyspace_recover(const Options& options, client::Client& client, Io& io) {
   const std::string& name = options.keyspaces.keyspace.name;
   const auto plan =
-      client.recover_keyspace(name, {options.keyspaces.from, options.force, options.dry_run});
+      client.recover_keyspace(name, {options.keyspaces.from, options.force, options.dry_run,
+                                     options.keyspaces.keyspace.restore_on});
   if (!plan) return fail(options, io, plan.error());
   if (options.format == Format::kTable) print_recovery(name, *plan, io);
+  if (plan->survivors.empty()) {
+    io.err << "The old replicas can never come back, even if the restore fails.\n"
+              "The keyspace will accept writes, even if it was a standby.\n"
+              "It will be open to all clients unless the backup or 'default' has auth on.\n";
+  }
   if (options.dry_run) return end_dry_run(options, io, plan->json);
   const auto keyspace = await_restore(options, client, io, name, plan->from);
   if (!keyspace) return fail(options, io, keyspace.error());
-  if (keyspace->leader.empty()) return fail(options, io, failed_recovery(*keyspace));
+  if (keyspace->leader.empty()) return fail(options, io, failed_recovery(*keyspace, *plan));
   if (const auto error = await_moves(options, client, io, name)) return fail(options, io, *error);
   Json document = sdk::parse_json<Json>(plan->json);
   document["cluster_id"] = keyspace->cluster_id;
@@ -307,8 +317,15 @@ void add_recovery_commands(CLI::App& app, Options& options) {
       .add_option("--from", options.keyspaces.from,
                   "The survivor to copy (default: the one with the most recent log)")
       ->type_name("NODE");
+  recover
+      .add_option("--restore-on", options.keyspaces.keyspace.restore_on,
+                  "Without a survivor: use the backup that --as-keyspace has put on this node")
+      ->check([](const std::string& node) { return node.empty() ? "the name is empty" : ""; })
+      ->excludes("--from")
+      ->type_name("NODE");
   add_recovery_options(recover, options,
-                       "Accept a standby, an older survivor, or an uncertain loss of the quorum");
+                       "Accept a standby, an older survivor, deleting a damaged replica, or an "
+                       "uncertain loss of the quorum");
 
   CLI::App& rebuild =
       add_command(*app.get_subcommand("member"), options, "rebuild", run_member_rebuild,

@@ -198,14 +198,18 @@ std::string next_step(const Options& options, uint64_t revision, const std::stri
   const std::string starts = " starts at revision " + std::to_string(revision) + ".\n";
   if (options.as_keyspace.empty()) return "The new cluster" + starts + for_cluster + '\n';
   const Json node = read_node_file(options.data_dir, "node.json");
+  const std::string arguments = options.as_keyspace + " --restore-on " +
+                                (node.contains("node_id") ? field_text(node, "node_id") : "NODE") +
+                                '\n';
   return "The new keyspace" + starts +
          (options.key_file.empty()
               ? ""
               : "The node must have been started with encryption.restore_key.\n") +
+         "If it exists, but has lost all replicas, run: kvstore-client keyspace recover " +
+         arguments +
          "A backup has no settings, so add --replicas and any quotas to the next command.\n"
          "To create it, run: kvstore-client keyspace create " +
-         options.as_keyspace + " --restore-on " +
-         (node.contains("node_id") ? field_text(node, "node_id") : "NODE") + '\n';
+         arguments;
 }
 
 Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan) {

@@ -179,7 +179,7 @@ def test_a_failed_restore_harms_nothing():
             assert request(cluster[1], "GET", f"/keyspaces/{name}/kv?consistency=stale")[0] != 200
         equal(folders(node), [])
         node.restart()
-        wait_for("the advice", lambda: "delete the keyspace" in client(node, "keyspace", "get", "damaged"))
+        wait_for("the advice", lambda: "recover damaged --restore-on" in client(node, "keyspace", "get", "damaged"))
         create(node, "healthy")
         client(node, "keyspace", "delete", "damaged", "--force")
         shutil.rmtree(node.data_dir / "restores")

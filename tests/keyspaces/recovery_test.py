@@ -126,3 +126,54 @@ def test_a_recovery_needs_disk_space_and_a_survivor():
         wait_for("the space", lambda: request(first, "POST", RECOVER, {"name": "events", "dry_run": True})[0] == 200)
         assert "with 100 keys" in client(first, "keyspace", "recover", "events")
         equal(nodes_of(first, "events"), [first.name])
+
+
+def test_a_backup_replaces_lost_replicas_and_keeps_the_settings():
+    with Cluster(3, settings={"auth.hash_cost": 1}) as cluster:
+        (first, second, third), file = cluster.nodes, cluster.dir / "snapshot"
+        create(first, "events", nodes=[second.name, third.name], keys_max=99)
+        fill(second, 2)
+        client(second, "--keyspace=events", "snapshot", "save", file)
+        turn_auth_on(cluster)
+        password = cluster.dir / "password"
+        password.write_text("secret")
+        recover = ["keyspace", "recover", "events", "--restore-on", first.name, "--user=root", "--password-file", password]
+        assert "needs no recovery" in client(first, *recover, "--force", code=5)
+        lose_replicas(second)
+        await_loss(first)
+        assert "surviving replica on node3" in client(first, *recover, "--force", code=5)
+        lose_replicas(third)
+        wait_for("the advice", lambda: "--restore-on" in request(first, "GET", "/keyspaces/events")[2].get("problem", ""))
+        group = ok(first, "GET", "/keyspaces/events")["group"]
+        assert "has no backup" in client(first, *recover, "--force", code=5)
+        equal(ok(first, "GET", "/keyspaces/events")["group"], group)
+        staged = first.data_dir / "restores/events"
+        staged.mkdir(parents=True)
+        (staged / "restore.snapshot").write_text("damaged")
+        client(first, *recover, code=5)
+        shutil.rmtree(staged)
+        await_loss(first)
+        assert "none is left" in client(first, "keyspace", "move", "events", first.name, *recover[-3:], code=5)
+        client(first, "snapshot", "restore", file, "--data-dir", first.data_dir, "--as-keyspace=events")
+        assert "with 2 keys" in client(first, *recover, "--protocol=grpc", port=first.grpc_port)
+        after = ok(first, "GET", "/keyspaces/events")
+        equal((after["keys_max"], len(after["replicas"]), after["auth"]), (99, 2, "on"))
+
+
+def test_a_backup_replaces_a_useless_survivor():
+    with Cluster() as cluster:
+        first, host, file = cluster[0], add_host(cluster), cluster.dir / "snapshot"
+        create(first, "events")
+        fill(first, 2)
+        client(first, "--keyspace=events", "snapshot", "save", file)
+        client(first, "snapshot", "restore", file, "--data-dir", host.data_dir, "--as-keyspace=events")
+        lose_replicas(host)
+        await_loss(first)
+        for marker in first.data_dir.glob("replicas/*/state/**/CURRENT"):
+            marker.write_text("damaged")
+        recover = ["keyspace", "recover", "events"]
+        assert "--restore-on" in client(first, *recover, code=5)
+        await_loss(first)
+        assert "force the recovery" in client(first, *recover, "--restore-on", host.name, code=5)
+        assert "with 2 keys" in client(first, *recover, "--restore-on", host.name, "--force")
+        wait_for("the old files to go", lambda: folders(first) == ["events"])

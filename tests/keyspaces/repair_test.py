@@ -158,6 +158,22 @@ def test_the_last_copy_stays():
         assert files_of(node.data_dir / "replicas") == before
 
 
+def test_a_damaged_last_copy_is_replaced_only_by_force():
+    with repairing_cluster(1) as cluster:
+        node, file = cluster[0], cluster.dir / "snapshot"
+        create(node, "events")
+        fill(node, "events")
+        run_client(node, "--keyspace=events", "snapshot", "save", file)
+        damage(node, "replicas/*/state/*/*.val")
+        await_status(node, "not a healthy majority")
+        run_client(node, "snapshot", "restore", file, "--data-dir", node.data_dir, "--as-keyspace=events")
+        recover = ["keyspace", "recover", "events", "--restore-on", node.name]
+        assert "damaged replica" in run_client(node, *recover, code=5).stderr
+        with rebuilt(node, "events"):
+            run_client(node, *recover, "--force")
+        equal(ok(node, "GET", "/keyspaces/events/kv/cold?raw"), VALUE)
+
+
 def test_verify_only_stops_the_node():
     cluster = repairing_cluster(1)
     cluster[0].settings["integrity.mode"] = "verify"

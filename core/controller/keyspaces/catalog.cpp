@@ -241,14 +241,6 @@ Status in_keyspace(Bytes name, const Status& status) {
   return {status.code(), fmt::format("keyspace '{}': {}", name, status.message()), status.reason()};
 }
 
-Status keyspace_lost_quorum(Bytes name) {
-  return {Code::kConflict,
-          fmt::format("'{0}' has lost too many replicas to elect a leader: unless their files can "
-                      "come back, run 'kvstore-client keyspace recover {0}'",
-                      name),
-          Reason::kQuorumLoss};
-}
-
 Status keyspace_not_found(Bytes name) {
   // The name comes from a client, so it may contain anything.
   std::string shown(name.substr(0, sdk::kKeyspaceNameBytesMax + 1));

@@ -108,6 +108,5 @@ Status validate_keyspace_name(Bytes name);
 // Adds the name of the keyspace to an error.
 Status in_keyspace(Bytes name, const Status& status);
 Status keyspace_not_found(Bytes name);
-Status keyspace_lost_quorum(Bytes name);
 
 }  // namespace kvstore::node

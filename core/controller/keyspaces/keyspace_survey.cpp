@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "controller/keyspaces/keyspace_settings.hpp"
+#include "node/json_bytes.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -71,6 +72,7 @@ void Survey::add(raft::NodeId node, const std::string& response) {
     return;
   versions_[node] = json["version"];
   if (json["room_bytes"].is_number_unsigned()) room_bytes_[node] = json["room_bytes"];
+  if (json["has_backup"] == true) backup_nodes_.insert(node);
   for (auto& [key, replica] : json["replicas"].items()) {
     if (!replica.is_object() || !replica["state"].is_string() || !replica["problem"].is_string() ||
         !replica["auth"].is_string())
@@ -145,6 +147,11 @@ std::string Survey::state_of(const ReplicaInfo& replica, const Membership& membe
   return found == replicas_.end() ? "joining" : found->second.state;
 }
 
+bool Survey::is_damaged(raft::NodeId replica) const {
+  const auto found = replicas_.find(replica);
+  return found != replicas_.end() && found->second.is_damaged;
+}
+
 const ReplicaProgress* Survey::progress_of(raft::NodeId replica) const {
   const auto found = replicas_.find(replica);
   return found == replicas_.end() ? nullptr : &found->second.progress;
@@ -198,7 +205,8 @@ Placement::Findings Survey::findings(const Catalog& catalog, const Membership& m
   found.lost_replicas = lost();
   found.room_bytes = room_bytes_;
   for (const Keyspace& keyspace : catalog.keyspaces) {
-    if (has_lost_quorum(keyspace, members)) found.lost_quorums.insert(keyspace.group);
+    if (has_lost_quorum(keyspace, members))
+      found.lost_quorums.emplace(keyspace.group, quorum_loss(keyspace, catalog));
     uint64_t& bytes = found.copy_bytes[keyspace.group];
     for (const ReplicaInfo& replica : keyspace.replicas) {
       if (state_of(replica, members) != "voter") continue;
@@ -271,8 +279,11 @@ std::string Survey::damage_of(const Keyspace& keyspace, const ReplicaInfo& repli
   return text + "; it is repaired as soon as that node has room for a second copy";
 }
 
-std::string Survey::problem_of(const Keyspace& keyspace, const Membership& members) const {
-  std::string problem = outage_of(keyspace, members);
+std::string Survey::problem_of(const Keyspace& keyspace, const Catalog& catalog,
+                               const Membership& members) const {
+  std::string problem = has_lost_quorum(keyspace, members)
+                            ? quorum_loss(keyspace, catalog).message()
+                            : outage_of(keyspace, members);
   for (const ReplicaInfo& replica : keyspace.replicas) {
     const std::string damage = damage_of(keyspace, replica, members);
     if (problem.find(damage) != std::string::npos) continue;
@@ -281,16 +292,27 @@ std::string Survey::problem_of(const Keyspace& keyspace, const Membership& membe
   return problem;
 }
 
+Status Survey::quorum_loss(const Keyspace& keyspace, const Catalog& catalog) const {
+  const auto has_data = [this](const ReplicaInfo& replica) {
+    const ReplicaProgress* progress = progress_of(replica.id);
+    return progress != nullptr && progress->last.index.value != 0;
+  };
+  const bool has_survivor = catalog.predecessor(keyspace.name) != nullptr ||
+                            std::ranges::any_of(keyspace.replicas, has_data);
+  return {
+      Code::kConflict,
+      has_survivor
+          ? fmt::format("'{0}' has lost too many replicas to elect a leader: unless their files "
+                        "can come back, run 'kvstore-client keyspace recover {0}'",
+                        keyspace.name)
+          : fmt::format("'{0}' has lost too many replicas, and none is left: unless their files "
+                        "can come back, restore a backup or a salvaged replica with --as-keyspace "
+                        "{0}, and run 'kvstore-client keyspace recover {0} --restore-on NODE'",
+                        keyspace.name),
+      Reason::kQuorumLoss};
+}
+
 std::string Survey::outage_of(const Keyspace& keyspace, const Membership& members) const {
-  // A restored keyspace may be a failed recovery, whose survivors still have its data.
-  const auto is_lost = [&](const ReplicaInfo& r) { return state_of(r, members) == "lost"; };
-  if (!keyspace.is_restored && std::ranges::all_of(keyspace.replicas, is_lost)) {
-    return fmt::format(
-        "'{}' has lost too many replicas, and none is left: unless their files can come "
-        "back or be salvaged, delete it and restore a backup",
-        keyspace.name);
-  }
-  if (has_lost_quorum(keyspace, members)) return keyspace_lost_quorum(keyspace.name).message();
   if (is_restoring(keyspace)) return fmt::format("'{}' is being restored", keyspace.name);
   const bool serves = has_leader(keyspace);
   std::set<std::string> voters;  // that respond
@@ -312,6 +334,11 @@ std::string Survey::outage_of(const Keyspace& keyspace, const Membership& member
           "its move waits for {}, which {}, or {}", node,
           state == "joining" ? "lacks the disk space: add some" : "does not respond: start it",
           withdrawal_advice(keyspace, node, voters)));
+    } else if (state == "unreachable" && keyspace.replicas.size() == 1) {
+      causes.push_back(
+          fmt::format("{} does not respond: start it. It has the only replica: if it cannot run, "
+                      "see 'Salvaging a replica' in docs/keyspaces.md",
+                      node));
     } else if (state == "unreachable" && !(serves && replica.leaving)) {
       causes.push_back(
           fmt::format("{0} does not respond: start it. If its disk is lost, start it empty and run "
@@ -350,7 +377,8 @@ ordered_json Survey::describe_replica(const ReplicaInfo& replica, const ReplicaI
   return out;
 }
 
-ordered_json Survey::describe(const Keyspace& keyspace, const Membership& members) const {
+ordered_json Survey::describe(const Keyspace& keyspace, const Catalog& catalog,
+                              const Membership& members) const {
   const ReplicaInfo* leader = leader_of(keyspace);
   auto replicas = ordered_json::array();
   for (const ReplicaInfo& replica : keyspace.replicas)
@@ -366,7 +394,7 @@ ordered_json Survey::describe(const Keyspace& keyspace, const Membership& member
     out["backup_time_ms"] = progress.backup_time_ms;
   }
   describe_settings(keyspace, &out);
-  if (const std::string problem = problem_of(keyspace, members); !problem.empty()) {
+  if (const std::string problem = problem_of(keyspace, catalog, members); !problem.empty()) {
     out["problem"] = problem;
     if (out["status"] == "ok") out["status"] = "degraded";
   }
@@ -395,7 +423,7 @@ ordered_json Survey::describe_default(const Context& ctx) const {
 ordered_json Survey::describe_all(const Context& ctx, const Catalog& catalog) const {
   auto keyspaces = ordered_json::array({describe_default(ctx)});
   for (const Keyspace& keyspace : catalog.keyspaces)
-    keyspaces.push_back(describe(keyspace, ctx.membership()));
+    keyspaces.push_back(describe(keyspace, catalog, ctx.membership()));
   auto drained = ordered_json::array();
   for (const MemberInfo& member : ctx.membership().members()) {
     if (catalog.drained.contains(member.id)) drained.push_back(member.name);
@@ -404,7 +432,8 @@ ordered_json Survey::describe_all(const Context& ctx, const Catalog& catalog) co
 }
 
 void take_survey(const Context& ctx, const LocalReplicas& local, Forwarder* forwarder,
-                 uint64_t deadline_ms, std::function<void(const Survey&)> done) {
+                 uint64_t deadline_ms, std::function<void(const Survey&)> done,
+                 const std::string& backup_of) {
   struct Inquiry {
     std::function<void(const Survey&)> done;
     size_t outstanding;
@@ -412,6 +441,8 @@ void take_survey(const Context& ctx, const LocalReplicas& local, Forwarder* forw
   };
   const std::vector<MemberInfo> members = ctx.membership().members();
   if (members.empty()) return done(Survey());
+  const std::string arguments =
+      backup_of.empty() ? "" : text_of(nlohmann::json{{"backup_of", backup_of}});
   const auto inquiry = std::make_shared<Inquiry>(Inquiry{std::move(done), members.size()});
   for (const MemberInfo& member : members) {
     auto on_response = [inquiry, node = member.id](ControlOutcome&& outcome) {
@@ -419,7 +450,7 @@ void take_survey(const Context& ctx, const LocalReplicas& local, Forwarder* forw
       if (--inquiry->outstanding == 0) inquiry->done(inquiry->survey);
     };
     ControlPtr ask =
-        own_request(Addressee::kMember, kLocalReplicasVerb, {},
+        own_request(Addressee::kMember, kLocalReplicasVerb, arguments,
                     std::min(deadline_ms, ctx.now_ms() + kSurveyTimeoutMs), std::move(on_response));
     if (member.id == ctx.identity().id) {
       local.describe(std::move(ask));

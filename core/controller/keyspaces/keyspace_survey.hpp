@@ -38,6 +38,10 @@ class Survey {
   bool has_lost_quorum(const Keyspace& keyspace, const Membership& members) const;
   // Returns the state that the replica would have if it were not leaving.
   std::string state_of(const ReplicaInfo& replica, const Membership& members) const;
+  // Returns true if the replica counts as lost, but its node keeps the files.
+  bool is_damaged(raft::NodeId replica) const;
+  // Returns true if the node has the backup that take_survey() has asked for.
+  bool has_backup(raft::NodeId node) const { return backup_nodes_.contains(node); }
   // Returns null if the replica has not reported.
   const ReplicaProgress* progress_of(raft::NodeId replica) const;
   // Returns the number of keys in a replica that has applied the quota of the catalog, if one has.
@@ -49,7 +53,8 @@ class Survey {
                      const Membership& members) const;
   Placement::Findings findings(const Catalog& catalog, const Membership& members) const;
   // These return a keyspace, and the response of keyspace.list, as VERBS.md describes them.
-  nlohmann::ordered_json describe(const Keyspace& keyspace, const Membership& members) const;
+  nlohmann::ordered_json describe(const Keyspace& keyspace, const Catalog& catalog,
+                                  const Membership& members) const;
   nlohmann::ordered_json describe_default(const Context& ctx) const;
   nlohmann::ordered_json describe_all(const Context& ctx, const Catalog& catalog) const;
 
@@ -74,10 +79,13 @@ class Survey {
   // Describes the damage of a replica, with the state of its repair.  Returns "" if it is intact.
   std::string damage_of(const Keyspace& keyspace, const ReplicaInfo& replica,
                         const Membership& members) const;
-  // Returns why too few replicas work, or "".
+  // Returns the error for a keyspace that has lost its quorum, with the remedy.
+  Status quorum_loss(const Keyspace& keyspace, const Catalog& catalog) const;
+  // Returns why too few replicas of any other keyspace work, or "".
   std::string outage_of(const Keyspace& keyspace, const Membership& members) const;
   // Returns the cause and the remedy, or "" if the keyspace needs no attention.
-  std::string problem_of(const Keyspace& keyspace, const Membership& members) const;
+  std::string problem_of(const Keyspace& keyspace, const Catalog& catalog,
+                         const Membership& members) const;
   nlohmann::ordered_json describe_replica(const ReplicaInfo& replica, const ReplicaInfo* leader,
                                           const Membership& members) const;
   const ReplicaInfo* leader_of(const Keyspace& keyspace) const;
@@ -85,10 +93,13 @@ class Survey {
   std::map<raft::NodeId, uint64_t> versions_;    // by node
   std::map<raft::NodeId, uint64_t> room_bytes_;  // by node
   std::map<raft::NodeId, Replica> replicas_;
+  std::set<raft::NodeId> backup_nodes_;
 };
 
-// Calls `done` once, on the executor.  It may do so before it returns.
+// Calls `done` once, on the executor.  It may do so before it returns.  If `backup_of` names a
+// keyspace, the members also look for its backup.
 void take_survey(const Context& ctx, const LocalReplicas& local, Forwarder* forwarder,
-                 uint64_t deadline_ms, std::function<void(const Survey&)> done);
+                 uint64_t deadline_ms, std::function<void(const Survey&)> done,
+                 const std::string& backup_of = "");
 
 }  // namespace kvstore::node

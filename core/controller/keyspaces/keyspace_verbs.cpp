@@ -24,15 +24,26 @@ std::string required_text(auth::Arguments* arguments, const char* field) {
   return text;
 }
 
-// A new keyspace is as protected as `default`.
-Keyspace inherit_access(const std::string& name, const kv::auth::RulesPtr& rules) {
-  Keyspace keyspace;
-  keyspace.name = name;
-  if (rules == nullptr || rules->mode() == kv::auth::Mode::kOff) return keyspace;
-  keyspace.auth_mode = rules->mode();
+// A new or restored keyspace is as protected as `default`.
+Status inherit_access(const Context& ctx, Keyspace* keyspace) {
+  const kv::auth::RulesPtr& rules = ctx.applied().rules;
+  keyspace->auth_mode = rules != nullptr ? rules->mode() : kv::auth::Mode::kOff;
+  keyspace->root_password_hash.clear();
+  if (keyspace->auth_mode == kv::auth::Mode::kOff) return Status();
   if (const kv::auth::User* root = rules->user(kv::auth::kRootName))
-    keyspace.root_password_hash = root->password_hash;
-  return keyspace;
+    keyspace->root_password_hash = root->password_hash;
+  if (!keyspace->root_password_hash.empty() || ctx.options().has_client_certificates)
+    return Status();
+  return {Code::kConflict,
+          "root could not log in to the keyspace, because a service key is valid in only "
+          "one: give root a password first",
+          Reason::kRootRequired};
+}
+
+std::string read_backup_node(auth::Arguments* arguments) {
+  const std::optional<std::string> node = arguments->text("restore_on");
+  if (node == "") arguments->fail("'restore_on' must be the name of a node");
+  return node.value_or("");
 }
 
 // Returns true if a new keyspace will never start, because its backup could not be restored.
@@ -63,24 +74,18 @@ void KeyspaceVerbs::create(ControlPtr control) {
   const std::string name = required_text(&arguments, "name");
   const std::optional<uint64_t> replicas = arguments.number("replicas");
   const std::optional<std::vector<std::string>> nodes = arguments.texts("nodes");
-  const std::optional<std::string> backup_node = arguments.text("restore_on");
+  const std::string backup_node = read_backup_node(&arguments);
   const KeyspaceSettings settings(&arguments);
-  if (backup_node == "") arguments.fail("'restore_on' must be the name of a node");
   if (replicas == 0U || (nodes && nodes->empty()))
     arguments.fail("a keyspace needs at least one replica");
   if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
   auto edit = [=, this](Placement* placement) {
-    Keyspace keyspace = inherit_access(name, ctx_.applied().rules);
-    if (keyspace.auth_mode != kv::auth::Mode::kOff && keyspace.root_password_hash.empty() &&
-        !ctx_.options().has_client_certificates) {
-      return Status(Code::kConflict,
-                    "root could not log in to the keyspace, because a service key is valid in only "
-                    "one: give root a password first",
-                    Reason::kRootRequired);
-    }
+    Keyspace keyspace;
+    keyspace.name = name;
+    if (Status s = inherit_access(ctx_, &keyspace); !s.ok()) return s;
     if (Status s = settings.apply(&keyspace); !s.ok()) return s;
     return placement->create(std::move(keyspace), ctx_.identity().cluster, replicas.value_or(0),
-                             nodes.value_or(std::vector<std::string>()), backup_node.value_or(""));
+                             nodes.value_or(std::vector<std::string>()), backup_node);
   };
   change(std::move(control), edit, await_members(name, /*creates=*/true));
 }
@@ -145,18 +150,21 @@ void KeyspaceVerbs::remove_if_empty(ControlPtr control, const std::string& name)
 
 void KeyspaceVerbs::recover(ControlPtr control) {
   auth::Arguments arguments(control->json);
-  const RecoveryRequest request{required_text(&arguments, "name"),
-                                arguments.text("from").value_or(""),
-                                arguments.boolean("force").value_or(false)};
+  const RecoveryRequest request{
+      required_text(&arguments, "name"), arguments.text("from").value_or(""),
+      arguments.boolean("force").value_or(false), read_backup_node(&arguments)};
+  if (!request.from.empty() && !request.backup_node.empty())
+    arguments.fail("give either 'from' or 'restore_on'");
   const bool is_dry_run = arguments.boolean("dry_run").value_or(false);
   if (request.name == kDefaultKeyspace)
     arguments.fail("'default' has a leader, and needs no recovery");
   Status status = arguments.finish();
   if (status.ok()) status = LevelCheck(ctx_, peers_).check_level(kv::kRecoveryLevel);
   if (!status.ok()) return control->fail(status);
-  survey(std::move(control), [=, this](ControlPtr call, const Survey& found) {
+  const auto start = [=, this](ControlPtr call, const Survey& found) {
     start_recovery(std::move(call), request, is_dry_run, found);
-  });
+  };
+  survey(std::move(control), start, request.backup_node.empty() ? "" : request.name);
 }
 
 void KeyspaceVerbs::start_recovery(ControlPtr control, const RecoveryRequest& request,
@@ -165,15 +173,22 @@ void KeyspaceVerbs::start_recovery(ControlPtr control, const RecoveryRequest& re
   const auto edit = [=, this](Placement* placement) {
     const Keyspace* current = catalog_->find(request.name);
     const Keyspace* old = catalog_->predecessor(request.name);
-    if (old != nullptr && found.is_restoring(*current)) {  // the call is repeated
+    const bool restores = !request.backup_node.empty();
+    const bool is_repeated =
+        current != nullptr && found.is_restoring(*current) && restores == (old == nullptr);
+    if (is_repeated) {
       const std::string& source = current->find(current->founders.members.front().id)->node_name;
-      *response = describe_recovery(*current, current->staying(), {old->replicas, source}, found);
-      if (request.from.empty() || request.from == source) return Status();
+      *response =
+          describe_recovery(*current, current->staying(),
+                            {restores ? std::vector<ReplicaInfo>() : old->replicas, source}, found);
+      const std::string& wanted = restores ? request.backup_node : request.from;
+      if (wanted.empty() || wanted == source) return Status();
       return Status(Code::kConflict, "the keyspace is already being recovered from " + source);
     }
     const auto survivors = choose_survivors(request, *catalog_, ctx_.membership(), found);
     if (!survivors) return survivors.status();
-    const Keyspace& keyspace = **placement->find(request.name);
+    Keyspace& keyspace = **placement->find(request.name);
+    if (Status s = restores ? inherit_access(ctx_, &keyspace) : Status(); !s.ok()) return s;
     const size_t replicas_before = keyspace.staying();
     placement->set_findings(found.findings(*catalog_, ctx_.membership()));
     Status status = placement->recover(request.name, ctx_.identity().cluster, survivors->replicas,
@@ -260,20 +275,23 @@ void KeyspaceVerbs::get(ControlPtr control) {
       return call->finish(Code::kOk, {}, text_of(found.describe_default(ctx_)));
     const Keyspace* keyspace = catalog_->find(name);
     if (keyspace == nullptr) return call->fail(keyspace_not_found(name));
-    call->finish(Code::kOk, {}, text_of(found.describe(*keyspace, ctx_.membership())));
+    call->finish(Code::kOk, {}, text_of(found.describe(*keyspace, *catalog_, ctx_.membership())));
   });
 }
 
 void KeyspaceVerbs::survey(ControlPtr control,
-                           std::function<void(ControlPtr, const Survey&)> respond) {
-  leader_.confirm(std::move(control), [this, respond = std::move(respond)](ControlPtr confirmed) {
-    // A member that hangs must not use up the time of the call.
-    const uint64_t deadline_ms = std::midpoint(ctx_.now_ms(), confirmed->deadline_ms);
-    const uint64_t number = held_.hold(std::move(confirmed));
-    take_survey(ctx_, local_, &forwarder_, deadline_ms, [=, this](const Survey& found) {
-      if (ControlPtr call = held_.take(number)) respond(std::move(call), found);
-    });
-  });
+                           std::function<void(ControlPtr, const Survey&)> respond,
+                           const std::string& backup_of) {
+  leader_.confirm(
+      std::move(control), [=, this, respond = std::move(respond)](ControlPtr confirmed) {
+        // A member that hangs must not use up the time of the call.
+        const uint64_t deadline_ms = std::midpoint(ctx_.now_ms(), confirmed->deadline_ms);
+        const uint64_t number = held_.hold(std::move(confirmed));
+        const auto done = [=, this](const Survey& found) {
+          if (ControlPtr call = held_.take(number)) respond(std::move(call), found);
+        };
+        take_survey(ctx_, local_, &forwarder_, deadline_ms, done, backup_of);
+      });
 }
 
 void KeyspaceVerbs::plan_moves(ControlPtr control, const Status& arguments, const Edit& plan) {
@@ -363,7 +381,7 @@ void KeyspaceVerbs::check(const Wait& wait) {
     if (!call) return;
     call->finish(
         Code::kOk, {},
-        text_of(keyspace != nullptr ? found.describe(*keyspace, ctx_.membership())
+        text_of(keyspace != nullptr ? found.describe(*keyspace, *catalog_, ctx_.membership())
                                     : auth::Document{{"name", wait.name}, {"deleted", true}}));
   });
 }

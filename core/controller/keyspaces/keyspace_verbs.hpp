@@ -48,7 +48,8 @@ class KeyspaceVerbs {
   void drop_removed(ControlPtr control);
 
   // Confirms the leadership and asks the members.  Fails the call instead if that takes too long.
-  void survey(ControlPtr control, std::function<void(ControlPtr, const Survey&)> respond);
+  void survey(ControlPtr control, std::function<void(ControlPtr, const Survey&)> respond,
+              const std::string& backup_of = "");
   // Tries once to make a change that no client has asked for.
   void change_automatically(std::function<void(Placement*)> edit);
   // Repeats the surveys of the requests that wait for the members.

@@ -8,6 +8,7 @@
 
 #include "node/auth/documents.hpp"
 #include "node/json_bytes.hpp"
+#include "node/json_fields.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -86,8 +87,11 @@ void LocalReplicas::describe(ControlPtr control, uint64_t token) const {
         {"voters", view ? view->voters : std::vector<std::string>()},
         {"problem", problem}};
   }
+  const Keyspace* sought = catalog_->find(JsonFields(control->json).string("backup_of", ""));
+  const bool has_backup = sought != nullptr && has_backup_ && has_backup_(*sought);
   control->finish(Code::kOk, {},
                   text_of(nlohmann::json{{"version", catalog_->version},
+                                         {"has_backup", has_backup},
                                          {"applied_index", ctx_.applied().index.value},
                                          {"token", token},
                                          {"room_bytes", reserve_.room_bytes()},

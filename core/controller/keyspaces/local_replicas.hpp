@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -64,6 +65,10 @@ class LocalReplicas {
   }
   // A joining replica has aborted a snapshot that did not fit, or has more room now.
   void on_lacks_space(raft::NodeId replica, bool lacks) { replicas_[replica].lacks_space = lacks; }
+  // `has_backup` tells if a backup waits for this keyspace.  Only a recovery calls it.
+  void find_backups_with(std::function<bool(const Keyspace&)> has_backup) {
+    has_backup_ = std::move(has_backup);
+  }
   // Passes kReplicaRemovedVerb to `submit` until the catalog has dropped the replica.  A host-only
   // node leaves that to the leader, who asks it.
   void tick(uint64_t now_ms, FunctionRef<void(ControlPtr)> submit);
@@ -89,6 +94,7 @@ class LocalReplicas {
 
   std::map<raft::NodeId, Local> replicas_;
   uint64_t next_report_ms_ = 0;
+  std::function<bool(const Keyspace&)> has_backup_;
 };
 
 }  // namespace kvstore::node

@@ -103,13 +103,13 @@ Status Placement::recover(const std::string& name, const wire::ClusterId& cluste
   const Result<const Host*> founder = named_host(source);
   if (!founder) return founder.status();
   keyspace.keep_empty(false);
-  const Keyspace* owner = catalog_.owner_of(survivors[0].id);
+  const Keyspace* owner = survivors.empty() ? &keyspace : catalog_.owner_of(survivors[0].id);
   KVS_ASSERT(owner != nullptr && owner->name == name);
   Keyspace old = *owner;
   for (ReplicaInfo& survivor : survivors) survivor.leaving = false;
   old.replicas = std::move(survivors);
   std::erase_if(catalog_.predecessors, [&](const Keyspace& k) { return k.name == name; });
-  catalog_.predecessors.push_back(std::move(old));
+  if (!old.replicas.empty()) catalog_.predecessors.push_back(std::move(old));
 
   const size_t count = keyspace.staying();
   const std::vector<ReplicaInfo> before = std::exchange(keyspace.replicas, {});
@@ -286,8 +286,8 @@ Result<const Host*> Placement::named_host(const std::string& name) const {
 }
 
 Status Placement::check_quorum(const Keyspace& keyspace) const {
-  return found_.lost_quorums.contains(keyspace.group) ? keyspace_lost_quorum(keyspace.name)
-                                                      : Status();
+  const auto loss = found_.lost_quorums.find(keyspace.group);
+  return loss != found_.lost_quorums.end() ? loss->second : Status();
 }
 
 // A replica that is built again on its node takes the space of the old one.

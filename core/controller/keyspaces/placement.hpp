@@ -35,7 +35,7 @@ class Placement {
   struct Findings {
     std::set<raft::NodeId> lost_replicas;         // whose files are gone
     std::set<raft::NodeId> may_stay;              // leaving replicas whose move can be cancelled
-    std::set<uint64_t> lost_quorums;              // groups that cannot carry out a move
+    std::map<uint64_t, Status> lost_quorums;      // by group: why it cannot carry out a move
     std::map<uint64_t, uint64_t> copy_bytes;      // by group
     std::map<raft::NodeId, uint64_t> room_bytes;  // by node, after the moves in progress
   };
@@ -48,7 +48,8 @@ class Placement {
   Status create(Keyspace keyspace, const wire::ClusterId& cluster, uint64_t replicas,
                 std::vector<std::string> nodes, const std::string& backup_node = "");
   // Replaces the group of a keyspace with a new one, whose founder copies the survivor on `source`.
-  // The survivors must all belong to the keyspace, or all to its predecessor.
+  // The survivors must all belong to the keyspace, or all to its predecessor.  Without any, the
+  // founder starts from the backup on `source`.
   Status recover(const std::string& name, const wire::ClusterId& cluster,
                  std::vector<ReplicaInfo> survivors, const std::string& source);
   // Adds replicas, or lets some leave: first the lost ones, then those on the fullest nodes.

@@ -27,7 +27,8 @@ Status check_group_is_dead(const Keyspace& keyspace, bool force, const Membershi
                             fmt::format("is still starting on {}: try again", silent->node_name));
     return cannot_recover(keyspace, fmt::format("may have newer writes on {0}, which does not "
                                                 "respond: start it, or if its disk is lost, "
-                                                "run 'kvstore-client member remove {0} --force'",
+                                                "start it empty and run 'kvstore-client member "
+                                                "rebuild {0} --force', or remove it with --force",
                                                 silent->node_name));
   }
   const auto is_lost = [&](const ReplicaInfo& r) { return survey.state_of(r, members) == "lost"; };
@@ -54,6 +55,34 @@ std::vector<ReplicaInfo> rank_survivors(const Keyspace& keyspace, const Survey& 
   return survivors;
 }
 
+// A restore keeps no old files, although it can fail.
+Result<Survivors> choose_backup(const RecoveryRequest& request, const Keyspace& keyspace,
+                                const std::vector<ReplicaInfo>& survivors,
+                                const Membership& members, const Survey& survey) {
+  if (!survivors.empty()) {
+    return cannot_recover(
+        keyspace,
+        fmt::format("has a surviving replica on {}: recover it without a backup. To discard that "
+                    "replica, delete the keyspace, and create it from the backup",
+                    survivors[0].node_name));
+  }
+  const MemberInfo* node = members.find_name(request.backup_node);
+  if (node != nullptr && !survey.has_backup(node->id)) {
+    return cannot_recover(
+        keyspace, fmt::format("has no backup on {}: restore one there with --as-keyspace {}. The "
+                              "node must be running this release, and able to read the files",
+                              node->name, keyspace.name));
+  }
+  for (const ReplicaInfo& replica : keyspace.replicas) {
+    if (request.force || !survey.is_damaged(replica.id)) continue;
+    return cannot_recover(
+        keyspace, fmt::format("has a damaged replica on {}, which may be newer "
+                              "than the backup: salvage it first. To delete it, force the recovery",
+                              replica.node_name));
+  }
+  return Survivors{{}, request.backup_node};
+}
+
 }  // namespace
 
 Result<Survivors> choose_survivors(const RecoveryRequest& request, const Catalog& catalog,
@@ -66,11 +95,19 @@ Result<Survivors> choose_survivors(const RecoveryRequest& request, const Catalog
   const bool has_failed_before = old != nullptr && survivors.empty();
   if (has_failed_before) survivors = old->replicas;
   std::erase_if(survivors, [&](const ReplicaInfo& r) { return members.find(r.node) == nullptr; });
+  if (!request.backup_node.empty()) {
+    if (has_failed_before && request.force) survivors.clear();
+    if (has_failed_before && !survivors.empty())
+      return cannot_recover(
+          *keyspace,
+          "has kept the survivors of a failed recovery: to delete them, force the recovery");
+    return choose_backup(request, *keyspace, survivors, members, survey);
+  }
   if (survivors.empty()) {
-    return cannot_recover(*keyspace,
-                          "has no replica left: if an old disk exists, see 'Salvaging a replica' "
-                          "in docs/keyspaces.md. Otherwise delete it, and restore a backup as in "
-                          "'Restoring a keyspace' in docs/disaster-recovery.md");
+    return cannot_recover(
+        *keyspace,
+        "has no replica left: restore a backup with --as-keyspace, and repeat this with "
+        "--restore-on. If an old disk exists, see 'Salvaging a replica' in docs/keyspaces.md");
   }
   const auto chosen = request.from.empty()
                           ? survivors.begin()
@@ -97,6 +134,7 @@ std::string describe_recovery(const Keyspace& keyspace, size_t replicas_before,
   nlohmann::ordered_json out{
       {"name", keyspace.name}, {"from", survivors.source}, {"replicas_before", replicas_before}};
   for (const ReplicaInfo& replica : keyspace.replicas) out["nodes"].push_back(replica.node_name);
+  out["survivors"] = nlohmann::ordered_json::array();
   for (const ReplicaInfo& replica : survivors.replicas) {
     nlohmann::ordered_json survivor{{"node_id", replica.node_name}};
     if (const ReplicaProgress* progress = survey.progress_of(replica.id)) {

@@ -12,11 +12,12 @@ struct RecoveryRequest {
   std::string name;
   std::string from;  // the node whose replica to copy; empty: the best
   bool force = false;
+  std::string backup_node = {};  // has a backup to start from, because nothing has survived
 };
 
 struct Survivors {
   std::vector<ReplicaInfo> replicas;  // the most recent first
-  std::string source;                 // the node of the one to copy
+  std::string source;                 // the node of the one to copy, or of the backup
 };
 
 // Returns the arguments of Placement::recover(), or why there must be no recovery.

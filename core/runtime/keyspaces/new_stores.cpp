@@ -61,7 +61,7 @@ Status adopt_state(const Keyspace& keyspace, uint64_t term, bool is_recovery,
 Result<RestoreFile> open_backup(const Keyspace& keyspace, const StagedBackup& backup,
                                 const RestoreCheck& may_continue) {
   if (backup.survivor) return open_restore_source(backup.folder, backup.survivor, may_continue);
-  if (::access((backup.folder + '/' + wire::kRestoreFileName).c_str(), R_OK) != 0) {
+  if (!has_staged_backup(backup.folder)) {
     return invalid(fmt::format(
         "{} has no backup that the server can read: run a restore command with --as-keyspace {}",
         backup.folder, keyspace.name));
@@ -85,6 +85,14 @@ Status restore_stores(const Keyspace& keyspace, const StagedBackup& backup, plug
 }
 
 }  // namespace
+
+std::string staging_folder(const std::string& data_dir, const Keyspace& keyspace) {
+  return fmt::format("{}/{}/{}", data_dir, wire::kKeyspaceRestoresName, keyspace.name);
+}
+
+bool has_staged_backup(const std::string& folder) {
+  return ::access((folder + '/' + wire::kRestoreFileName).c_str(), R_OK) == 0;
+}
 
 Status create_stores(const ReplicaOptions& options, const KeyringFile& keys,
                      const Keyspace& keyspace, raft::NodeId replica, const StagedBackup& backup) {

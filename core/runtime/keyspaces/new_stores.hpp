@@ -12,6 +12,10 @@
 
 namespace kvstore::node::runtime {
 
+// Returns where a restore command with --as-keyspace puts its files.
+std::string staging_folder(const std::string& data_dir, const Keyspace& keyspace);
+bool has_staged_backup(const std::string& folder);
+
 // The backup from which a replica restores its keyspace.
 struct StagedBackup {
   std::string folder;  // written by a restore command; empty if there is nothing to restore

@@ -11,6 +11,7 @@
 #include "runtime/clock.hpp"
 #include "runtime/data_dir/damage_mark.hpp"
 #include "runtime/data_dir/holdings_file.hpp"
+#include "runtime/keyspaces/new_stores.hpp"
 #include "runtime/keyspaces/survivor.hpp"
 
 namespace kvstore::node::runtime {
@@ -43,11 +44,11 @@ Status not_hosted(const Keyspace& keyspace, const std::string& self) {
     if (replica.node_name != self) others.push_back(replica.node_name);
   }
   const bool is_listed = keyspace.staying_on(self) != nullptr;
-  return {
-      Code::kUnreachable,
-      fmt::format("this node {} the keyspace '{}': {}",
-                  is_listed ? "has no working replica of" : "does not host", keyspace.name,
-                  others.empty() ? "try again" : fmt::format("use {}", fmt::join(others, ", ")))};
+  return {Code::kUnreachable,
+          fmt::format("this node {} the keyspace '{}': {}{}",
+                      is_listed ? "has no working replica of" : "does not host", keyspace.name,
+                      others.empty() ? "try again" : fmt::format("use {}", fmt::join(others, ", ")),
+                      is_listed ? ", or see 'kvstore-client cluster-status'" : "")};
 }
 
 // Returns null if the replica's folder is only the remains of a deletion or a creation.
@@ -139,6 +140,10 @@ Status ReplicaSet::start(const Identity& identity) {
       topology_ = std::make_shared<Topology>(Topology{catalog_, identity, {}});
   }
   if (Status s = follow_catalog(); !s.ok()) return s;
+  const auto has_backup = [dir = options_.data_dir](const Keyspace& keyspace) {
+    return has_staged_backup(staging_folder(dir, keyspace));
+  };
+  report([has_backup](LocalReplicas& to) { to.find_backups_with(has_backup); });
   is_starting_ = false;
   thread_ = std::thread([this] { run(); });
   return Status();

@@ -113,11 +113,10 @@ Status ReplicaSet::may_restore(raft::NodeId replica, const std::string& backup,
   if (!free) return free.status();
   const uint64_t reserve = options_.node.disk_reserve_bytes;
   if (backup.empty()) {
-    return {
-        Code::kNoSpace,
-        fmt::format(
-            "the copy stopped with {} MiB free, to protect the reserve of {} MiB: add disk space",
-            *free >> 20, reserve >> 20)};
+    return {Code::kNoSpace,
+            fmt::format("the copy stopped with {} MiB free, to protect the reserve of {} MiB: add "
+                        "disk space, or delete keys of another keyspace and compact its history",
+                        *free >> 20, reserve >> 20)};
   }
   return {Code::kNoSpace,
           fmt::format("the backup of {} MiB does not fit: the restore stopped with {} MiB free, to "
@@ -170,8 +169,7 @@ Status ReplicaSet::create(const Keyspace& keyspace, raft::NodeId replica) {
   const Keyspace* predecessor = hosting_->record().catalog->predecessor(keyspace.name);
   if (predecessor != nullptr && restores(keyspace, replica))
     return recover(keyspace, replica, *predecessor);
-  const std::string staged =
-      fmt::format("{}/{}/{}", options_.data_dir, wire::kKeyspaceRestoresName, keyspace.name);
+  const std::string staged = staging_folder(options_.data_dir, keyspace);
   const std::string backup = restores(keyspace, replica) ? staged : "";
   if (backup.empty() && ::access(staged.c_str(), F_OK) == 0) {
     KVS_LOG(kWarn, "keyspace",
@@ -317,10 +315,11 @@ void ReplicaSet::on_lost(const Keyspace& keyspace, raft::NodeId replica) {
              hosting_->record().catalog->predecessor(keyspace.name) != nullptr) {
     problem = "the recovery has failed, and has kept the surviving replicas" +
               (failed ? ": " + failed.mapped() : "");
-  } else if (failed) {
-    problem = failed.mapped() + "; then delete the keyspace with --force, and create it again";
-  } else if (restores(keyspace, replica)) {
-    problem += "; if its restore has failed, delete the keyspace with --force, and create it again";
+  } else if (failed || restores(keyspace, replica)) {
+    problem =
+        fmt::format("{} run 'kvstore-client keyspace recover {} --restore-on NODE'",
+                    failed ? failed.mapped() + "; then" : problem + "; if its restore has failed,",
+                    keyspace.name);
   }
   KVS_LOG(kError, "keyspace",
           "keyspace={} has no replica on this node: {}; {}see 'kvstore-client cluster-status'",

@@ -268,7 +268,7 @@ const VerbRoute kVerbRoutes[] = {
      {.body = {"old", "new"}}},
     // Rare operations count as their nearest relatives in the metrics.
     {"POST", "/api/v1/cluster/recover-keyspace", "keyspace_create", "keyspace.recover",
-     {.body = {"name", "from", "force", "dry_run"}}},
+     {.body = {"name", "from", "force", "dry_run", "restore_on"}}},
     {"POST", "/api/v1/cluster/rebuild", "cluster_replace", "cluster.rebuild",
      {.body = {"node_id", "force", "dry_run"}}},
     {"POST", "/api/v1/cluster/recover", "cluster_replace", "cluster.recover",

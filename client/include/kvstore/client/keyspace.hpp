@@ -70,7 +70,8 @@ struct Moves {
 struct RecoveryOptions {
   std::string from{};  // the node whose replica is copied; empty: the one with the most recent log
   bool force = false;  // accept a standby, an older survivor, or an uncertain loss of the quorum
-  bool dry_run = false;  // only return the plan
+  bool dry_run = false;      // only return the plan
+  std::string restore_on{};  // if no replica has survived: the node that has a backup
 };
 
 // The plan of a recovery.  It goes on in the background, until the keyspace has a leader.
