@@ -97,6 +97,7 @@ def load(cluster, name, kind, part=0):
         return False
     count, size = LOADS[kind]
     ledger.bulk_bytes += count * size
+    cluster.has_had_bulk = True
     values = {f"{BULK_PREFIX}{kind}/{part}/{number}": random.randbytes(size) for number in range(count)}
     if kind != "many":  # large values take much more CPU as JSON
         return _put_all(cluster, name, values)

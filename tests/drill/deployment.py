@@ -79,6 +79,7 @@ class Deployment(Cluster):
         self.wiped = set()  # members that must be rebuilt
         self.rotten = set()  # nodes that have used up their repair of the day
         self.ledgers = {}  # by name, for the keyspaces that certainly exist
+        self.has_had_bulk = False
         self.broken = {}  # the first evidence against each promise, by its number
         self.standbys, self.mirrors = [], contextlib.ExitStack()  # see sites.py
         self.peers = SimpleNamespace(cut_off=None)  # with the feature `relays`, their Peers

@@ -76,13 +76,19 @@ def take_step(cluster, name, *words):
 
 
 def _steps_within(seconds, steps):
-    deadline = time.monotonic() + seconds
-    yield from itertools.takewhile(lambda _: time.monotonic() < deadline, steps)
+    deadline, planned = time.monotonic() + seconds, steps.copy()
+    steps.clear()
+    for step in itertools.takewhile(lambda _: time.monotonic() < deadline, planned):
+        steps.append(step)
+        yield step
     yield ["repair"]
 
 
 def execute(plan, say=print, keeps_logs=True, seconds=math.inf):
-    """Returns the evidence against each broken promise, by its number."""
+    """Returns the evidence against each broken promise, by its number.
+
+    Removes the steps from the plan that it has not reached.
+    """
     with Deployment(plan.features) as cluster, contextlib.suppress(Stuck):
         say(f"  logs in {cluster.dir}")
         set_up(cluster)

@@ -2,8 +2,9 @@
 import contextlib
 import json
 import shutil
+import subprocess
 
-from deployment import offers
+from deployment import SMALL_DISK_MIB, offers, stretched
 from promises import AFTER_EACH_REPAIR, restored_items
 from workload import adopt, fetch, is_writable
 
@@ -11,6 +12,7 @@ BULK_PREFIX = "bulk/"
 FILLER = "filler"  # the file of another program on a node's disk
 DONE_OR_ABSENT = (0, 1)  # exit codes
 REFUSED = 5
+CLIENT_TIMEOUT_SECONDS = 5  # the default; one step of a large delete can take 2 s of CPU time
 
 
 def revive(cluster):
@@ -30,8 +32,16 @@ def free_disks(cluster):
                 ledger.kept_revision = None  # a full disk costs history, and no keyspace caused it
     for name, ledger in cluster.ledgers.items():
         if cluster.features.small_disks and ledger.bulk_bytes and ledger.survivors is None:
-            cluster.insist("--keyspace", name, "delete", "--prefix", BULK_PREFIX, promise=9,
-                           codes=DONE_OR_ABSENT)
+            cluster.insist("--keyspace", name, "delete", "--prefix", BULK_PREFIX,
+                           f"--timeout={stretched(CLIENT_TIMEOUT_SECONDS):.0f}s", promise=9, codes=DONE_OR_ABSENT)
+
+
+def add_space_if_told(cluster, output):
+    """Deleted keys stay in the history until a disk is full, so a copy may not fit."""
+    if cluster.features.small_disks and "disk space" in output and cluster.has_had_bulk:
+        cluster.note("doubling the disks")
+        for node in cluster.nodes:
+            subprocess.check_call(["mount", f"-oremount,size={2 * SMALL_DISK_MIB}m", node.disk])
 
 
 @contextlib.contextmanager
@@ -89,7 +99,9 @@ def check_restored(cluster, name, ledger, count):
 
 def recover(cluster, *command):
     cluster.insist(*command, "--dry-run")  # refused until a surviving leader has stepped down
-    cluster.insist(*command)
+    if (done := cluster.command(*command)).returncode != 0:
+        add_space_if_told(cluster, done.stdout)
+        cluster.insist(*command)
 
 
 def settle_members(cluster):
@@ -135,6 +147,7 @@ def settle_keyspaces(cluster):
     keyspaces = cluster.keyspaces()
     for name in keyspaces.keys() - cluster.ledgers.keys():
         cluster.attempt("keyspace", "delete", name, "--force")
+    add_space_if_told(cluster, json.dumps(keyspaces))
     return keyspaces.keys() == cluster.ledgers.keys() and all(
         keyspace["status"] == "ok" for keyspace in keyspaces.values())
 
