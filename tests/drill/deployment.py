@@ -25,7 +25,8 @@ SMALL_DISK_MIB = 700  # the default reserve and its ballast take 384
 COMMAND_SECONDS = 2 * TIMEOUT
 RECOVERY_SECONDS = 4 * TIMEOUT
 INTERRUPT_SECONDS_MAX = 0.5
-ALREADY_DONE = ["needs no recovery", "is already a standby of that cluster"]  # no exit code tells these apart
+ALREADY_A_STANDBY = "is already a standby of that cluster"
+ALREADY_DONE = ["needs no recovery", ALREADY_A_STANDBY]  # no exit code tells these apart
 ROLES = {"voter": [], "learner": ["--learner"], "host": ["--host-only"]}
 ENGINES = {"default": {}, "leveldb": {"storage.plugin": "storage-leveldb"},
            "sqlite": {"storage.plugin": "storage-sqlite"}}

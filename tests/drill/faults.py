@@ -14,7 +14,7 @@ from applications import LOCK_TTL_SECONDS
 from deployment import offers, urls
 from harness import MIB
 from promises import check_history, check_reads
-from recovery import FILLER, await_writes, check_restored, free_disks, recover, repair, rescue_server, revive
+from recovery import FILLER, are_ok, await_writes, check_restored, free_disks, recover, repair, rescue_server, revive
 from workload import fetch
 
 FULL_DISK_FREE_BYTES = 64 * MIB  # a quarter of the default reserve
@@ -119,8 +119,7 @@ def rot(cluster, node, seed):
                              for file in node.data_dir.rglob(f"{store}/*/*")], seed)
     cluster.start(node)
     time.sleep(DAMAGED_SECONDS)
-    cluster.expect(5, f"{node.name} to repair itself", lambda: node.is_ready() and all(
-        keyspace["status"] == "ok" for keyspace in cluster.keyspaces().values()))
+    cluster.expect(5, f"{node.name} to repair itself", lambda: node.is_ready() and are_ok(cluster, cluster.keyspaces()))
     return True
 
 

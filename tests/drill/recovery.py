@@ -1,6 +1,7 @@
 """Ends all faults, and follows docs/keyspaces.md and docs/disaster-recovery.md back to health."""
 import contextlib
 import json
+import re
 import shutil
 import subprocess
 
@@ -38,7 +39,7 @@ def free_disks(cluster):
 
 def add_space_if_told(cluster, output):
     """Deleted keys stay in the history until a disk is full, so a copy may not fit."""
-    if cluster.features.small_disks and "disk space" in output and cluster.has_had_bulk:
+    if cluster.features.small_disks and cluster.has_had_bulk and re.search("disk space|has room for", output):
         cluster.note("doubling the disks")
         for node in cluster.nodes:
             subprocess.check_call(["mount", f"-oremount,size={2 * SMALL_DISK_MIB}m", node.disk])
@@ -126,8 +127,9 @@ def rebuild_members(cluster, by_hand):
         if by_hand:
             cluster.insist("member", "remove", node.name, "--force", codes=DONE_OR_ABSENT)
         cluster.leaving.discard(node)
-        cluster.erase(node)
-        cluster.start(node)
+        if node not in cluster.members():  # after `cluster recover`, it may already vote again
+            cluster.erase(node)
+            cluster.start(node)
         if not by_hand:
             rebuild(node)
     cluster.expect(5, "all members to be healthy", lambda: settle_members(cluster))
@@ -142,14 +144,17 @@ def rebuild_members(cluster, by_hand):
     cluster.wiped.clear()
 
 
+def are_ok(cluster, keyspaces):
+    add_space_if_told(cluster, json.dumps(keyspaces))
+    return all(keyspace["status"] == "ok" for keyspace in keyspaces.values())
+
+
 def settle_keyspaces(cluster):
     """Deletes the keyspaces without a ledger.  Returns true if all others are ok."""
     keyspaces = cluster.keyspaces()
     for name in keyspaces.keys() - cluster.ledgers.keys():
         cluster.attempt("keyspace", "delete", name, "--force")
-    add_space_if_told(cluster, json.dumps(keyspaces))
-    return keyspaces.keys() == cluster.ledgers.keys() and all(
-        keyspace["status"] == "ok" for keyspace in keyspaces.values())
+    return keyspaces.keys() == cluster.ledgers.keys() and are_ok(cluster, keyspaces)
 
 
 def await_writes(cluster, promise, ledgers):

@@ -4,7 +4,7 @@ A site is a list of nodes.  Site 0 is the cluster, which is the primary between 
 """
 import contextlib
 
-from deployment import urls
+from deployment import ALREADY_A_STANDBY, urls
 from workload import fetch, send
 
 LAYOUTS = {"": [], "one": [0], "two": [0, 0], "chain": [0, 1]}  # the source of each standby
@@ -87,8 +87,9 @@ def rejoin(cluster, primary, ledger, count):
     for site in others:
         def attempt(site=site):
             with cluster.scratch() as folder:
-                return cluster.attempt("mirror", "rejoin", "--from", urls(primary), "--to", urls(site),
+                done = cluster.command("mirror", "rejoin", "--from", urls(primary), "--to", urls(site),
                                        "--output", folder / "lost")
+            return done.returncode == 0 or ALREADY_A_STANDBY in done.stdout  # as the end of a chain can be
         cluster.expect(8, "'mirror rejoin' to succeed", attempt)
     mirror_from(cluster, primary)
     await_copies(cluster, primary, ledger, count)
