@@ -210,6 +210,27 @@ TEST_CASE("a follower with a full disk catches up in steps that fit into the res
   CHECK(cluster.run_until([&] { return follower.raft().applied_index() >= last; }, 5 * kSecond));
 }
 
+TEST_CASE("a keyspace keeps its history unless it has filled the disk") {
+  for (const bool is_on_leader : {false, true}) {
+    SimCluster cluster(48);
+    REQUIRE(cluster.form(3));
+    const size_t leader = *cluster.leader();
+    const size_t full = is_on_leader ? leader : *cluster.some_follower();
+    for (int i = 0; i < 50; ++i)
+      REQUIRE(cluster.wait(cluster.put(leader, "k", std::string(500'000, 'x'))) == Code::kOk);
+    const auto is_compacted = [&] {
+      return cluster[leader].node().applied().compacted_revision > 1;
+    };
+    cluster[full].node().parts().reserve.set_bystander(true);
+    set_free(cluster, full, kReserve - 1);
+    CHECK(cluster.wait(cluster.put(leader, "k", "v")) == Code::kNoSpace);
+    CHECK(cluster.wait(cluster.propose(leader, removal("k"))) == Code::kOk);
+    CHECK_FALSE(cluster.run_until(is_compacted, 20 * kSecond));
+    cluster[full].node().parts().reserve.set_bystander(false);
+    CHECK(cluster.run_until(is_compacted, 20 * kSecond));
+  }
+}
+
 // One deletion may leave 64 MiB of history, for which a smaller reserve has no space.
 TEST_CASE("a range is deleted in pieces that fit into the reserve while a disk is full") {
   constexpr uint64_t kSmallReserve = 8 << 20;

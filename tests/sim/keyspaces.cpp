@@ -114,6 +114,7 @@ class KeyspacesRun {
     }
     if (good()) settle();
     if (good() && world_.chance(30)) race_deletion();
+    if (good() && world_.chance(30)) miss_deletion();
     world_.after_each = nullptr;
     keyspaces_.reset();  // ends the remaining requests
     for (auto& [number, group] : groups_) check_history(number, group.history);
@@ -483,6 +484,29 @@ class KeyspacesRun {
     if (!repeat_until(has_ended, [] {})) return fail("liveness: a deletion ends", describe());
     if (keyspace == nullptr && result_.acknowledged != acknowledged)
       fail("only an empty keyspace is deleted", "");
+  }
+
+  // A node that has missed a deletion learns of it, even if it cannot apply its log.
+  void miss_deletion() {
+    const size_t late = world_.below(cluster_.size());
+    const node::Keyspace* keyspace = some_keyspace();
+    if (keyspace == nullptr || (late < members_ && members_ < 3)) return;
+    cluster_.isolate(late);
+    cluster_.run_for(3 * kSecond);
+    const std::string json = fmt::format(R"({{"name":"{}"}})", keyspace->name);
+    if (cluster_.wait(cluster_.control(late == 0 ? 1 : 0, "keyspace.delete", json)) != Code::kOk)
+      return;
+    const auto groups = std::make_shared<std::set<uint64_t>>();
+    cluster_[late].disk_faults.state_stalled_until_us = world_.now_us() + 2 * kSettleUs;
+    cluster_[late].controller().check_catalog([groups](auto found) { *groups = std::move(found); });
+    cluster_.run_for(world_.below(4 * kSecond));
+    heal();
+    if (!repeat_until([&] { return !groups->empty(); }, [] {}))
+      return fail("liveness: a node learns which keyspaces exist", cluster_[late].name());
+    for (const node::Keyspace& one : catalog_->keyspaces) {
+      if (groups->contains(one.group) == (&one == keyspace))
+        fail("the catalog check omits exactly the deleted keyspace", one.name);
+    }
   }
 
   bool preferred_lead() {
