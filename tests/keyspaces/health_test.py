@@ -67,3 +67,11 @@ def test_an_empty_replica_does_not_hide_the_loss_of_a_secured_keyspace():
         ok(first, "POST", "/cluster/move", {"name": "events", "from": host.name})
         ok(first, "DELETE", f"/cluster/nodes/{host.name}?force")
         wait_for("the loss", lambda: ok(first, "GET", "/keyspaces/events").get("quorum_lost"))
+
+
+def test_a_host_only_node_does_not_hide_the_health_of_the_members():
+    with Cluster() as cluster:
+        host = add_host(cluster)
+        await_problem(host, "a host-only node does not know the leader")
+        members = json.loads(client(host, "member", "list", "--format=json", others=[cluster[0]]))["members"]
+        assert members[0].get("healthy"), members
