@@ -153,12 +153,14 @@ struct LogHandle {
     constexpr bool kIsShared = requires {
       requires Log::kSharesSyncs;
     };
-    return kIsShared && id == KVS_LOG_SHARED_ID ? &kShared : extensions.find(id);
+    if (const void* found = scrub.extension(id)) return found;
+    return kIsShared && id == KVS_LOG_SHARED_ID ? &kShared : disk_space.extension(id);
   }
 
   FailureLatch latch;
   Log log;
-  const StoreExtensions extensions{log};
+  const DiskSpace disk_space{log};
+  const Scrub scrub{log};
 };
 
 }  // namespace detail

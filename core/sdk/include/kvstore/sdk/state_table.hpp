@@ -136,7 +136,8 @@ struct StateAdapter {
         : state(storage_options(host, options, latch)), mark(View(state).applied().at) {}
     FailureLatch latch;
     State state;
-    const StoreExtensions extensions{state};
+    const DiskSpace disk_space{state};
+    const Scrub scrub{state};
     kvs_log_id mark;  // only the writer uses it
   };
   struct ViewHandle {
@@ -337,7 +338,8 @@ constexpr kvs_state_api state_table(kvs_storage_format format = {}) {
   t.open = Adapter::open;
   t.close = Adapter::close;
   t.get_extension = [](kvs_state* s, const char* id) noexcept {
-    return Adapter::of(s).extensions.find(id);
+    if (const void* found = Adapter::of(s).scrub.extension(id)) return found;
+    return Adapter::of(s).disk_space.extension(id);
   };
   t.write = Adapter::write;
   t.sync = Adapter::sync;

@@ -48,37 +48,49 @@ kvs_status deliver_stats(Store& store, kvs_slice_sink sink, void* ctx) noexcept 
   });
 }
 
-// The extensions that logs and states have in common.  Each is offered if the store has its method.
-class StoreExtensions {
+// The extension kvs_disk_space of a store.  It is offered if the store has disk_bytes_needed().
+class DiskSpace {
  public:
   template <typename Store>
-  explicit StoreExtensions(Store& store) {
+  explicit DiskSpace(Store& store) {
     if constexpr (requires { store.disk_bytes_needed(); }) {
       static_assert(noexcept(store.disk_bytes_needed()), "disk_bytes_needed() must be noexcept");
-      space_.struct_size = sizeof space_;
-      space_.ctx = &store;
-      space_.needed_bytes = [](void* ctx) noexcept -> uint64_t {
+      table_.struct_size = sizeof table_;
+      table_.ctx = &store;
+      table_.needed_bytes = [](void* ctx) noexcept -> uint64_t {
         return static_cast<Store*>(ctx)->disk_bytes_needed();
       };
     }
+  }
+  const void* extension(std::string_view id) const noexcept {
+    return id == KVS_DISK_SPACE_ID && table_.needed_bytes != nullptr ? &table_ : nullptr;
+  }
+
+ private:
+  kvs_disk_space table_{};
+};
+
+// The extension kvs_scrub of a store.  It is offered if the store has scrub_step().
+class Scrub {
+ public:
+  template <typename Store>
+  explicit Scrub(Store& store) {
     if constexpr (requires { store.scrub_step(); }) {
-      scrub_.struct_size = sizeof scrub_;
-      scrub_.ctx = &store;
-      scrub_.step = [](void* ctx, kvs_error* err) noexcept {
+      table_.struct_size = sizeof table_;
+      table_.ctx = &store;
+      table_.step = [](void* ctx, kvs_error* err) noexcept {
         return guard(err, [ctx]() -> kvs_status {
           return static_cast<Store*>(ctx)->scrub_step() ? KVS_OK : KVS_E_END;
         });
       };
     }
   }
-  const void* find(std::string_view id) const noexcept {
-    if (id == KVS_DISK_SPACE_ID && space_.ctx != nullptr) return &space_;
-    return id == KVS_SCRUB_ID && scrub_.ctx != nullptr ? &scrub_ : nullptr;
+  const void* extension(std::string_view id) const noexcept {
+    return id == KVS_SCRUB_ID && table_.step != nullptr ? &table_ : nullptr;
   }
 
  private:
-  kvs_disk_space space_{};
-  kvs_scrub scrub_{};
+  kvs_scrub table_{};
 };
 
 }  // namespace detail
