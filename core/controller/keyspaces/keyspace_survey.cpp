@@ -292,13 +292,15 @@ std::string Survey::problem_of(const Keyspace& keyspace, const Catalog& catalog,
   return problem;
 }
 
+bool Survey::is_survivor(const ReplicaInfo& replica) const {
+  const ReplicaProgress* progress = progress_of(replica.id);
+  return progress != nullptr && progress->last.index.value != 0;
+}
+
 Status Survey::quorum_loss(const Keyspace& keyspace, const Catalog& catalog) const {
-  const auto has_data = [this](const ReplicaInfo& replica) {
-    const ReplicaProgress* progress = progress_of(replica.id);
-    return progress != nullptr && progress->last.index.value != 0;
-  };
-  const bool has_survivor = catalog.predecessor(keyspace.name) != nullptr ||
-                            std::ranges::any_of(keyspace.replicas, has_data);
+  const bool has_survivor =
+      catalog.predecessor(keyspace.name) != nullptr ||
+      std::ranges::any_of(keyspace.replicas, std::bind_front(&Survey::is_survivor, this));
   return {
       Code::kConflict,
       has_survivor

@@ -38,6 +38,8 @@ class Survey {
   bool has_lost_quorum(const Keyspace& keyspace, const Membership& members) const;
   // Returns the state that the replica would have if it were not leaving.
   std::string state_of(const ReplicaInfo& replica, const Membership& members) const;
+  // Returns true if the replica has reported a log that a recovery could copy.
+  bool is_survivor(const ReplicaInfo& replica) const;
   // Returns true if the replica counts as lost, but its node keeps the files.
   bool is_damaged(raft::NodeId replica) const;
   // Returns true if the node has the backup that take_survey() has asked for.

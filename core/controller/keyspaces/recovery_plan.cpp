@@ -48,9 +48,8 @@ raft::LogId log_end_of(const ReplicaInfo& replica, const Survey& survey) {
 std::vector<ReplicaInfo> rank_survivors(const Keyspace& keyspace, const Survey& survey) {
   const auto position = [&](const ReplicaInfo& replica) { return log_end_of(replica, survey); };
   std::vector<ReplicaInfo> survivors;
-  std::ranges::copy_if(
-      keyspace.replicas, std::back_inserter(survivors),
-      [&](const ReplicaInfo& replica) { return position(replica).index.value != 0; });
+  std::ranges::copy_if(keyspace.replicas, std::back_inserter(survivors),
+                       [&](const ReplicaInfo& replica) { return survey.is_survivor(replica); });
   std::ranges::stable_sort(survivors, std::greater(), position);
   return survivors;
 }
