@@ -69,7 +69,7 @@ struct Moves {
 
 struct RecoveryOptions {
   std::string from{};  // the node whose replica is copied; empty: the one with the most recent log
-  bool force = false;  // accept a standby, an older survivor, or an uncertain loss of the quorum
+  bool force = false;  // accept a standby, an older survivor, damage, or an uncertain quorum loss
   bool dry_run = false;      // only return the plan
   std::string restore_on{};  // if no replica has survived: the node that has a backup
 };
