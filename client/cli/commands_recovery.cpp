@@ -129,10 +129,12 @@ client::Error failed_recovery(const client::Keyspace& keyspace, const client::Re
   for (const client::Keyspace::Replica& replica : keyspace.replicas) {
     if (replica.problem.empty()) continue;
     return {client::ErrorKind::kRefused, "recovery_failed",
-            fmt::format("{}: {}{}", replica.node_id, replica.problem,
-                        plan.survivors.empty() ? ""
-                                               : ". Repeat the command, choose another survivor "
-                                                 "with --from, or use a backup with --restore-on")};
+            fmt::format(
+                "{}: {}{}", replica.node_id, replica.problem,
+                plan.survivors.empty()
+                    ? ""
+                    : ". Repeat the command. To do without the writes that only this survivor has, "
+                      "choose another survivor with --from, or a backup with --restore-on")};
   }
   return {client::ErrorKind::kNoLeader, "unreachable",
           "the recovery has started, but " + problem_of(keyspace)};

@@ -106,6 +106,29 @@ def test_a_damaged_survivor_leaves_the_others():
         assert "with 4 keys" in client(first, "keyspace", "recover", "events", "--from", other.name)
 
 
+def test_a_repeat_keeps_the_most_recent_survivor():
+    with Cluster() as cluster:
+        first = cluster[0]
+        behind, *victims = (add_host(cluster) for _ in range(3))
+        create(first, "events", nodes=[node.name for node in (*victims, first, behind)])
+        await_agreement(first, "events")
+        behind.kill()
+        ok(victims[0], "PUT", "/keyspaces/events/kv/k", "acknowledged")
+        lose_replicas(*victims)
+        behind.restart()
+        await_loss(first)
+        markers = {path: path.read_bytes() for path in first.data_dir.glob("replicas/*/state/**/CURRENT")}
+        for path in markers:
+            path.write_text("damaged")
+        assert "has kept the surviving replicas" in client(first, "keyspace", "recover", "events", code=5)
+        for path, content in markers.items():
+            path.write_bytes(content)
+        from_behind = "keyspace", "recover", "events", "--from", behind.name
+        wait_for("the refusal", lambda: "newer writes on node1" in client(first, *from_behind, code=5))
+        client(first, "keyspace", "recover", "events")
+        equal(client(first, "--keyspace", "events", "get", "k"), "acknowledged\n")
+
+
 def test_a_recovery_needs_disk_space_and_a_survivor():
     cluster = Cluster()
     first = cluster[0]

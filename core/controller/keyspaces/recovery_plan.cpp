@@ -126,7 +126,10 @@ Result<Survivors> choose_survivors(const RecoveryRequest& request, const Catalog
   std::vector<std::string> risks;  // all of them, because one flag accepts them all
   if (std::string risk = damage_risk(*keyspace, survey); !risk.empty())
     risks.push_back(std::move(risk));
-  if (!has_failed_before && log_end_of(*chosen, survey) < log_end_of(survivors[0], survey)) {
+  // A survivor of a failed recovery no longer reports its log once its node has restarted.
+  const raft::LogId log_end = log_end_of(*chosen, survey);
+  const bool is_known = !has_failed_before || log_end != raft::LogId{};
+  if (is_known && log_end < log_end_of(survivors[0], survey)) {
     risks.push_back(fmt::format("has newer writes on {}: to lose them, force the recovery",
                                 survivors[0].node_name));
   }
