@@ -1,7 +1,9 @@
 #include "prune_old_data.hpp"
 
 #include <algorithm>
+#include <cstdlib>
 #include <filesystem>
+#include <map>
 #include <set>
 
 #include <fmt/format.h>
@@ -42,6 +44,12 @@ std::vector<fs::path> replica_folders(const fs::path& dir) {
   return {fs::directory_iterator(dir / "replicas"), {}};
 }
 
+// A folder is called NAME.ID, and later replicas have higher ids.
+uint64_t replica_id_of(const fs::path& folder) {
+  const std::string extension = folder.extension();
+  return extension.empty() ? 0 : std::strtoull(extension.c_str() + 1, nullptr, 10);
+}
+
 bool is_damaged_replica(const fs::path& folder) {
   return fs::exists(folder / "DAMAGED");
 }
@@ -67,13 +75,17 @@ std::string reason_to_keep(const fs::path& old, const fs::path& dir) {
   const std::vector<fs::path> replicas = replica_folders(old);
   if (is_damaged_replica(old) || std::ranges::any_of(replicas, is_damaged_replica))
     return "it was found damaged, or to differ from the other members";
-  std::set<fs::path> keyspaces;
+  std::map<fs::path, uint64_t> newest;  // by keyspace
   for (const fs::path& replica : replica_folders(dir)) {
-    if (is_complete_replica(replica)) keyspaces.insert(replica.stem());
+    if (!is_complete_replica(replica)) continue;
+    uint64_t& id = newest[replica.stem()];
+    id = std::max(id, replica_id_of(replica));
   }
   for (const fs::path& replica : replicas) {
-    if (!keyspaces.contains(replica.stem()))
+    if (!newest.contains(replica.stem()))
       return fmt::format("the node has no complete replica of '{}'", replica.stem().string());
+    if (newest[replica.stem()] < replica_id_of(replica))
+      return fmt::format("the node has an older replica of '{}'", replica.stem().string());
   }
   return "";
 }

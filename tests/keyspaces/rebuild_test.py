@@ -69,6 +69,9 @@ def test_old_files_are_pruned_only_after_a_complete_rebuild():
         (staged := mark.parent / "restores/copy").mkdir(parents=True)
         assert "waits to become a keyspace" in client(first, *prune, code=5)
         staged.rmdir()
+        (newer := mark.parent / "replicas/events.100").mkdir()
+        assert "an older replica of 'events'" in client(first, *prune, code=5)
+        newer.rmdir()
         equal(client(first, *prune), f"OK deleted {mark.parent}\n")
         equal(list(node.data_dir.glob("old-data*")), [])
 
