@@ -177,10 +177,13 @@ class Cluster:
         self.leader = leaders[0] if leaders else None
         return bool(leaders)
 
+    def connect(self, port: int, timeout: float) -> socket.socket:
+        return socket.create_connection(("127.0.0.1", port), timeout=timeout)
+
     def send(self, text, node=None, timeout=120):
         """Sends a request and returns the unread response.  Raises OSError unless it succeeded."""
         port = self.http_port + (self.leader if node is None else node)
-        with socket.create_connection(("127.0.0.1", port), timeout=timeout) as connection:
+        with self.connect(port, timeout) as connection:
             connection.sendall(text)
             response = http.client.HTTPResponse(connection)
         response.begin()

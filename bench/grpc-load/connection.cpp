@@ -1,5 +1,6 @@
 #include "connection.hpp"
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <span>
@@ -8,18 +9,17 @@
 #include <utility>
 
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <sys/epoll.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 namespace kvstore::bench {
 namespace {
 
+constexpr const char* kClosed = "the server closed a connection";
 constexpr int32_t kWindowBytes = 1 << 30;
 constexpr size_t kBufferBytes = 256 << 10;
-constexpr int kWaitMs = 100;
-constexpr int kSilenceMsMax = 60'000;
+constexpr std::chrono::milliseconds kWaitMax{100};
+constexpr std::chrono::minutes kSilenceMax{1};
 
 template <typename T>
 T check_system(T result, const char* what) {
@@ -45,9 +45,16 @@ nghttp2_nv header(const char* name, const char* value) {
 }
 
 // In the order of Method.
-constexpr const char* kPaths[] = {"/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range",
-                                  "/etcdserverpb.KV/Txn", "/etcdserverpb.KV/Compact",
-                                  "/etcdserverpb.Watch/Watch"};
+constexpr const char* kPaths[] = {"/etcdserverpb.KV/Put",      "/etcdserverpb.KV/Range",
+                                  "/etcdserverpb.KV/Txn",      "/etcdserverpb.KV/Compact",
+                                  "/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/LeaseGrant"};
+
+void add_prefix(std::string* message) {
+  char prefix[kMessagePrefixBytes] = {};
+  const uint32_t length = htonl(static_cast<uint32_t>(message->size()));
+  std::memcpy(prefix + 1, &length, sizeof length);
+  message->insert(0, prefix, sizeof prefix);
+}
 
 }  // namespace
 
@@ -103,15 +110,10 @@ struct Connection::Callbacks {
   }
 };
 
-Connection::Connection(int epoll, uint16_t port)
-    : epoll_(epoll), socket_(check_system(socket(AF_INET, SOCK_STREAM, 0), "socket")) {
-  const sockaddr_in address{AF_INET, htons(port), {htonl(INADDR_LOOPBACK)}, {}};
-  check_system(connect(socket_, reinterpret_cast<const sockaddr*>(&address), sizeof address),
-               ("cannot connect to port " + std::to_string(port)).c_str());
-  const int on = 1;
-  check_system(setsockopt(socket_, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on), "setsockopt");
+Connection::Connection(int epoll, uint16_t port, SSL_CTX* tls)
+    : epoll_(epoll), socket_(std::in_place, port, tls) {
   epoll_event event{EPOLLIN, {this}};
-  check_system(epoll_ctl(epoll_, EPOLL_CTL_ADD, socket_, &event), "epoll_ctl");
+  check_system(epoll_ctl(epoll_, EPOLL_CTL_ADD, socket_->fd(), &event), "epoll_ctl");
 
   nghttp2_session_callbacks* callbacks = nullptr;
   check_http2(nghttp2_session_callbacks_new(&callbacks));
@@ -127,16 +129,13 @@ Connection::Connection(int epoll, uint16_t port)
 
 Connection::~Connection() {
   nghttp2_session_del(session_);
-  close(socket_);
 }
 
-void Connection::call(Request request, Handler on_response) {
-  char prefix[kMessagePrefixBytes] = {};
-  const uint32_t length = htonl(static_cast<uint32_t>(request.message.size()));
-  std::memcpy(prefix + 1, &length, sizeof length);
-  request.message.insert(0, prefix, sizeof prefix);
+int32_t Connection::call(Request request, Handler on_response) {
+  if (!is_open()) throw std::runtime_error(kClosed);
+  add_prefix(&request.message);
   const nghttp2_nv headers[] = {header(":method", "POST"),
-                                header(":scheme", "http"),
+                                header(":scheme", socket_->has_tls() ? "https" : "http"),
                                 header(":path", kPaths[static_cast<size_t>(request.method)]),
                                 header(":authority", "127.0.0.1"),
                                 header("content-type", "application/grpc"),
@@ -145,52 +144,97 @@ void Connection::call(Request request, Handler on_response) {
   const int32_t stream = check_http2(
       nghttp2_submit_request(session_, nullptr, headers, std::size(headers), &body, nullptr));
   calls_.emplace(stream, Call{std::move(request), std::move(on_response)});
+  return stream;
+}
+
+void Connection::send(int32_t stream, Request request) {
+  add_prefix(&request.message);
+  Call& call = calls_.at(stream);
+  call.request.message.erase(0, std::exchange(call.sent_bytes, 0)).append(request.message);
+  nghttp2_session_resume_data(session_, stream);  // fails if the stream is still sending
+}
+
+void Connection::cancel(int32_t stream) {
+  calls_.at(stream).on_response = [](const Response&) {};
+  check_http2(nghttp2_submit_rst_stream(session_, 0, stream, NGHTTP2_CANCEL));
+}
+
+void Connection::close() {
+  socket_.reset();
+  for (const auto& [stream, call] : std::exchange(calls_, {})) call.on_response({.error = kClosed});
 }
 
 void Connection::receive() {
   static uint8_t buffer[kBufferBytes];
-  const ssize_t size = check_system(recv(socket_, buffer, sizeof buffer, 0), "recv");
-  if (size == 0) throw std::runtime_error("the server closed a connection");
-  check_http2(nghttp2_session_mem_recv(session_, buffer, static_cast<size_t>(size)));
+  // A long response must not keep the other connections and the timers waiting.
+  for (size_t total = 0; total < kBufferBytes;) {
+    const std::optional<size_t> size = socket_->read(buffer);
+    if (!size) return close();
+    check_http2(nghttp2_session_mem_recv(session_, buffer, *size));
+    has_input_ = *size != 0 && socket_->has_buffered_input();
+    if (!has_input_) return;
+    total += *size;
+  }
 }
 
 void Connection::flush() {
+  if (!is_open()) return;
   const uint8_t* frame = nullptr;
   while (const ssize_t size = check_http2(nghttp2_session_mem_send(session_, &frame))) {
     output_.append(view(frame, static_cast<size_t>(size)));
   }
   if (output_.empty()) return;
-  const ssize_t sent = send(socket_, output_.data(), output_.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
-  if (sent >= 0 || errno != EAGAIN) {
-    output_.erase(0, static_cast<size_t>(check_system(sent, "send")));
-  }
+  const std::optional<size_t> sent = socket_->write(output_);
+  if (!sent) return close();
+  output_.erase(0, *sent);
   if (awaits_writable_ != !output_.empty()) {
     awaits_writable_ = !output_.empty();
     epoll_event event{awaits_writable_ ? EPOLLIN | EPOLLOUT : EPOLLIN, {this}};
-    check_system(epoll_ctl(epoll_, EPOLL_CTL_MOD, socket_, &event), "epoll_ctl");
+    check_system(epoll_ctl(epoll_, EPOLL_CTL_MOD, socket_->fd(), &event), "epoll_ctl");
   }
 }
 
-EventLoop::EventLoop(uint16_t port)
-    : epoll_(check_system(epoll_create1(0), "epoll_create1")), port_(port) {}
+EventLoop::EventLoop(const std::string& tls_dir)
+    : tls_(load_tls(tls_dir)), epoll_(check_system(epoll_create1(0), "epoll_create1")) {}
 
 EventLoop::~EventLoop() {
   close(epoll_);
 }
 
-Connection& EventLoop::connect() {
-  return *connections_.emplace_back(std::make_unique<Connection>(epoll_, port_));
+Connection& EventLoop::connect(uint16_t port) {
+  return connections_.emplace_back(epoll_, port, tls_.get());
+}
+
+void EventLoop::at(Clock::time_point due, std::function<void()> action) {
+  timers_.emplace(due, std::move(action));
+}
+
+Clock::time_point EventLoop::run_timers() {
+  const Clock::time_point now = Clock::now();
+  while (!timers_.empty() && timers_.begin()->first <= now)
+    timers_.extract(timers_.begin()).mapped()();
+  return timers_.empty() ? now + kWaitMax : std::min(now + kWaitMax, timers_.begin()->first);
 }
 
 void EventLoop::run_until(const std::function<bool()>& is_done) {
-  int silence_ms = 0;
+  Clock::time_point last_event = Clock::now();
   while (!is_done()) {
-    for (const auto& connection : connections_) connection->flush();
+    Clock::time_point due = run_timers();
+    for (Connection& connection : connections_) {
+      if (connection.has_input()) {
+        connection.receive();
+        due = {};
+      }
+      connection.flush();
+    }
+    const timespec timeout{0,
+                           std::max<long>(std::chrono::nanoseconds(due - Clock::now()).count(), 0)};
     epoll_event events[128];
-    const int count = epoll_wait(epoll_, events, std::size(events), kWaitMs);
+    const int count = epoll_pwait2(epoll_, events, std::size(events), &timeout, nullptr);
     if (count < 0 && errno == EINTR) continue;
-    silence_ms = check_system(count, "epoll_wait") == 0 ? silence_ms + kWaitMs : 0;
-    if (silence_ms >= kSilenceMsMax) {
+    if (check_system(count, "epoll_pwait2") != 0) {
+      last_event = Clock::now();
+    } else if (Clock::now() >= last_event + kSilenceMax) {
       throw std::runtime_error("a response or an event is still missing after a minute");
     }
     for (const epoll_event& event : std::span(events, static_cast<size_t>(count))) {

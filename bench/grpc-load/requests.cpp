@@ -1,6 +1,7 @@
-// The field numbers are those of proto/etcd/kv.proto and proto/etcd/watch.proto.
+// The field numbers are those of kv.proto, lease.proto and watch.proto in proto/etcd.
 #include "requests.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include <google/protobuf/io/coded_stream.h>
@@ -8,15 +9,9 @@
 namespace kvstore::bench {
 namespace {
 
-constexpr size_t kKeyBytes = 42;
-constexpr std::string_view kPrefix = "/registry/pods/bench/";
-constexpr std::string_view kPrefixEnd = "/registry/pods/bench0";
+constexpr uint64_t kBatchKeysMax = 100;
+constexpr uint64_t kBatchBytesMax = 512 << 10;
 constexpr uint64_t kCompareModRevision = 2;
-
-std::string key(uint64_t index) {
-  const std::string digits = std::to_string(index);
-  return std::string(kPrefix).append(kKeyBytes - kPrefix.size() - digits.size(), '0') + digits;
-}
 
 // Builds a protobuf message.
 class Message {
@@ -40,51 +35,79 @@ class Message {
   std::string encoded_;
 };
 
-Message put_operation(uint64_t index, std::string_view value) {
-  return std::move(Message().nested(2, Message().bytes(1, key(index)).bytes(2, value)));
+Message put_operation(std::string_view key, std::string_view value, uint64_t lease) {
+  return std::move(Message().nested(2, Message().bytes(1, key).bytes(2, value).number(3, lease)));
+}
+
+Request if_unchanged(std::string_view key, uint64_t mod_revision, const Message& operation) {
+  return Message()
+      .nested(1, Message().number(2, kCompareModRevision).bytes(3, key).number(6, mod_revision))
+      .nested(2, operation)
+      .nested(3, Message().nested(1, Message().bytes(1, key)))
+      .to(Method::kTxn);
+}
+
+// The first two fields of a RangeRequest or a WatchCreateRequest.
+Message range(std::string_view prefix, std::string_view first) {
+  std::string end(prefix);
+  ++end.back();
+  return std::move(Message().bytes(1, first).bytes(2, end));
 }
 
 }  // namespace
 
-Request put_request(uint64_t index, std::string_view value) {
-  return Message().bytes(1, key(index)).bytes(2, value).to(Method::kPut);
+uint64_t batch_size(uint64_t value_bytes) {
+  return std::clamp<uint64_t>(kBatchBytesMax / value_bytes, 1, kBatchKeysMax);
 }
 
-Request batch_request(uint64_t first, const std::vector<std::string_view>& values) {
+Request put_request(std::string_view key, std::string_view value) {
+  return Message().bytes(1, key).bytes(2, value).to(Method::kPut);
+}
+
+Request batch_request(const Batch& batch, uint64_t lease) {
   Message txn;
-  for (size_t i = 0; i < values.size(); ++i) txn.nested(2, put_operation(first + i, values[i]));
+  for (const auto& [key, value] : batch) txn.nested(2, put_operation(key, value, lease));
   return txn.to(Method::kTxn);
 }
 
-Request update_request(uint64_t index, uint64_t mod_revision, std::string_view value) {
-  const std::string name = key(index);
-  return Message()
-      .nested(1, Message().number(2, kCompareModRevision).bytes(3, name).number(6, mod_revision))
-      .nested(2, put_operation(index, value))
-      .nested(3, Message().nested(1, Message().bytes(1, name)))
-      .to(Method::kTxn);
+Request update_request(std::string_view key, uint64_t mod_revision, std::string_view value,
+                       uint64_t lease) {
+  return if_unchanged(key, mod_revision, put_operation(key, value, lease));
 }
 
-Request get_request(uint64_t index) {
-  return Message().bytes(1, key(index)).to(Method::kRange);
+Request delete_request(std::string_view key, uint64_t mod_revision) {
+  return if_unchanged(key, mod_revision, Message().nested(3, Message().bytes(1, key)));
 }
 
-Request page_request(uint64_t first, uint64_t limit, uint64_t revision) {
-  // A client continues a list directly after the last key that it received.
-  const std::string from = revision == 0 ? key(first) : key(first - 1) + '\0';
-  Message range;
-  range.bytes(1, from).bytes(2, kPrefixEnd).number(3, limit).number(4, revision);
-  return range.to(Method::kRange);
+Request get_request(std::string_view key) {
+  return Message().bytes(1, key).to(Method::kRange);
+}
+
+Request page_request(std::string_view prefix, std::string_view first, uint64_t limit,
+                     uint64_t revision) {
+  return range(prefix, first).number(3, limit).number(4, revision).to(Method::kRange);
+}
+
+Request count_request(std::string_view prefix) {
+  return range(prefix, prefix).number(9, 1).to(Method::kRange);
 }
 
 Request compact_request(uint64_t revision) {
   return Message().number(1, revision).to(Method::kCompact);
 }
 
-Request watch_request() {
+Request grant_request(uint64_t lease, uint64_t ttl_seconds) {
+  return Message().number(1, ttl_seconds).number(2, lease).to(Method::kLeaseGrant);
+}
+
+Request watch_request(std::string_view prefix, uint64_t start_revision) {
   return Message()
-      .nested(1, Message().bytes(1, kPrefix).bytes(2, kPrefixEnd).number(6, 1))
+      .nested(1, range(prefix, prefix).number(3, start_revision).number(4, 1).number(6, 1))
       .to(Method::kWatch);
+}
+
+Request progress_request() {
+  return Message().nested(3, Message()).to(Method::kWatch);
 }
 
 }  // namespace kvstore::bench

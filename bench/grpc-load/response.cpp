@@ -24,12 +24,22 @@ void require(bool valid) {
 
 }  // namespace
 
+std::string describe(const Response& response) {
+  if (!response.error.empty()) return response.error;
+  using std::to_string;
+  return "unexpected response: revision " + to_string(response.revision) + ", items " +
+         to_string(response.items) + ", count " + to_string(response.count) + ", value bytes " +
+         to_string(response.value_bytes) + ", mod_revision " + to_string(response.mod_revision) +
+         (response.canceled ? ", canceled" : "");
+}
+
 ResponseParser::ResponseParser(Method method) : path_(path(method, {})) {}
 
 std::optional<Response> ResponseParser::parse(std::string_view& input) {
   while (!input.empty()) {
     const auto byte = static_cast<uint8_t>(input.front());
     const size_t step = std::clamp<size_t>(skip_bytes_, 1, input.size());
+    if (is_in_key_ && skip_bytes_ > 0) response_.last_key.append(input.substr(0, step));
     input.remove_prefix(step);
     position_ += step;
     if (skip_bytes_ > 0) {
@@ -72,6 +82,8 @@ void ResponseParser::handle_varint(uint64_t value) {
     ends_.push_back(position_ + value);
   } else {
     skip_bytes_ = value;
+    is_in_key_ = field == path(Method::kRange, {2, 1});
+    if (is_in_key_) response_.last_key.clear();
   }
 }
 
@@ -116,6 +128,9 @@ bool ResponseParser::handle_field(uint64_t field, uint64_t value) {
       break;
     case path(kTxn, {2}):
       response_.succeeded = value != 0;
+      break;
+    case path(kWatch, {3}):
+      response_.created = value != 0;
       break;
     case path(kWatch, {4}):
       response_.canceled = value != 0;

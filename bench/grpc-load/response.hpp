@@ -23,10 +23,15 @@ struct Response {
   uint64_t count = 0;
   bool more = false;
   bool succeeded = false;
+  bool created = false;
   bool canceled = false;
+  std::string last_key{};  // of a Range
 };
 
-// Parses the messages of one call as their pieces arrive, and skips keys and values.  Protobuf's
+// Returns the error, or else the fields of a response that was not expected.
+std::string describe(const Response& response);
+
+// Parses the messages of one call as their pieces arrive, and skips values.  Protobuf's
 // own parsers cannot pause inside a message, so they would need a copy of it.
 class ResponseParser {
  public:
@@ -46,6 +51,7 @@ class ResponseParser {
   std::vector<uint64_t> ends_;  // positions where the message and its open nested messages end
   uint64_t position_ = 0;
   uint64_t skip_bytes_ = 0;
+  bool is_in_key_ = false;
   uint64_t tag_ = 0;     // 0 between fields
   uint64_t number_ = 0;  // the incomplete prefix or varint
   unsigned shift_ = 0;

@@ -1,11 +1,17 @@
 #include "results.hpp"
 
 #include <algorithm>
+#include <iostream>
 #include <numeric>
 
 #include <nlohmann/json.hpp>
 
 namespace kvstore::bench {
+
+void Results::count_error(const std::string& text) {
+  constexpr uint64_t kPrintedMax = 5;
+  if (++errors <= kPrintedMax) std::cerr << "grpc-load: " << text << '\n';
+}
 
 std::string to_json(Results results) {
   std::deque<float>& times = results.latencies_ms;
@@ -29,6 +35,7 @@ std::string to_json(Results results) {
                                        {"p50", percentile(50)},
                                        {"p99", percentile(99)},
                                        {"max", percentile(100)},
+                                       {"lag", results.lag_ms},
                                        {"rates", results.rates}};
   return json.dump();
 }

@@ -2,75 +2,81 @@
 
 #include <algorithm>
 #include <ctime>
-#include <iostream>
 #include <stdexcept>
 
 namespace kvstore::bench {
 namespace {
 
-// Values are consecutive pieces of a random text.  The number of offsets is prime, so that a value
-// repeats only after that many calls.
-constexpr size_t kValueOffsets = 16'777'213;
-constexpr uint64_t kBatchKeysMax = 100;
-constexpr uint64_t kBatchBytesMax = 512 << 10;
-constexpr uint64_t kPageKeys = 500;
+constexpr size_t kKeyBytes = 42;
+constexpr std::string_view kPrefix = "/registry/pods/bench/";
+constexpr uint64_t kHistoryCallsMax = 256;
 constexpr size_t kIntervalSeconds = 10;
 constexpr size_t kCompactSeconds = 30;
-constexpr uint64_t kErrorsPrintedMax = 5;
 
-std::string describe(const Response& response) {
-  if (!response.error.empty()) return response.error;
-  using std::to_string;
-  return "unexpected response: revision " + to_string(response.revision) + ", items " +
-         to_string(response.items) + ", count " + to_string(response.count) + ", value bytes " +
-         to_string(response.value_bytes) + ", mod_revision " + to_string(response.mod_revision) +
-         (response.canceled ? ", canceled" : "");
+// Keys sort in the order of their indexes.
+std::string key(uint64_t index) {
+  const std::string digits = std::to_string(index);
+  return std::string(kPrefix).append(kKeyBytes - kPrefix.size() - digits.size(), '0') + digits;
 }
 
 }  // namespace
 
-Run::Run(const Workload& workload, uint16_t port)
+Run::Run(const Workload& workload, EventLoop* loop, uint16_t port)
     : workload_(workload),
-      loop_(port),
-      control_(loop_.connect()),
-      letters_(kValueOffsets + workload.value_bytes, 0),
+      loop_(*loop),
+      port_(port),
+      control_(loop_.connect(port)),
       mod_revisions_(workload.keys),
-      watch_revisions_(workload.watchers) {
-  for (char& letter : letters_) letter = static_cast<char>('a' + random_() % 26);
-}
+      watch_revisions_(workload.watchers) {}
 
 void Run::prepare() {
   preload();
+  if (workload_.later_puts != 0) add_history();
   start_watchers();
   for (size_t i = 0; i < workload_.callers; ++i) {
     const size_t connections = workload_.connections;
-    callers_.push_back({i < connections ? &loop_.connect() : callers_[i - connections].connection});
+    callers_.push_back(
+        {i < connections ? &loop_.connect(port_) : callers_[i - connections].connection});
     // A first call completes the handshake, which would otherwise be measured.
     ++in_flight_;
-    callers_[i].connection->call(get_request(0), [this](const Response&) { --in_flight_; });
+    callers_[i].connection->call(get_request(key(0)), [this](const Response&) { --in_flight_; });
   }
   loop_.run_until([this] { return in_flight_ == 0; });
 }
 
 void Run::preload() {
-  const auto step = std::clamp<uint64_t>(kBatchBytesMax / workload_.value_bytes, 1, kBatchKeysMax);
+  const uint64_t step = batch_size(workload_.value_bytes);
   for (uint64_t first = 0; first < workload_.keys; first += step) {
-    std::vector<std::string_view> values(std::min(step, workload_.keys - first));
-    for (std::string_view& value : values) value = next_value();
+    Batch batch(std::min(step, workload_.keys - first));
+    for (size_t i = 0; i < batch.size(); ++i) batch[i] = {key(first + i), next_value()};
     ++in_flight_;
-    control_.call(batch_request(first, values), [&](const Response& response) {
+    control_.call(batch_request(batch), [&](const Response& response) {
       if (!response.succeeded) throw std::runtime_error("preload: " + describe(response));
       revision_ = response.revision;
-      std::fill_n(&mod_revisions_[first], values.size(), revision_);
+      std::fill_n(&mod_revisions_[first], batch.size(), revision_);
       --in_flight_;
     });
     loop_.run_until([this] { return in_flight_ == 0; });
   }
 }
 
+void Run::add_history() {
+  old_revision_ = revision_;
+  for (uint64_t i = 0; i < workload_.later_puts; ++i) {
+    ++in_flight_;
+    const std::string name = key(random_() % workload_.keys);
+    control_.call(put_request(name, next_value()), [this](const Response& response) {
+      if (!response.error.empty()) throw std::runtime_error("preload: " + response.error);
+      --in_flight_;
+    });
+    loop_.run_until([this] { return in_flight_ < kHistoryCallsMax; });
+  }
+  loop_.run_until([this] { return in_flight_ == 0; });
+}
+
 void Run::start_watchers() {
   for (uint64_t& seen : watch_revisions_) {
-    loop_.connect().call(watch_request(), [this, &seen](const Response& response) {
+    loop_.connect(port_).call(watch_request(kPrefix, 0), [this, &seen](const Response& response) {
       if (seen == 0) seen = revision_;  // the first message confirms the watch
       seen += response.items;           // each revision has one event
       results_.events += response.items;
@@ -90,6 +96,7 @@ Results Run::measure() {
   const auto elapsed = [&] {
     return std::chrono::duration<double>(Clock::now() - started).count();
   };
+  next_due_ = started;
   deadline_ = started + std::chrono::seconds(workload_.seconds);
   for (Caller& caller : callers_) start_call(caller);
   for (uint64_t second = 0; second <= workload_.seconds; ++second) {
@@ -105,10 +112,18 @@ Results Run::measure() {
 }
 
 void Run::start_call(Caller& caller) {
-  caller.started = Clock::now();
+  // At a fixed rate, the latency includes any wait for a free caller.
+  caller.started = workload_.rate == 0 ? Clock::now() : next_due_;
   if (caller.started >= deadline_) return;
   if (workload_.operation != Operation::kPages) caller.index = random_() % workload_.keys;
-  send(caller);
+  if (old_revision_ != 0) caller.list_revision = old_revision_;
+  if (workload_.rate == 0) return send(caller);
+  ++in_flight_;
+  loop_.at(next_due_, [this, &caller] {
+    --in_flight_;
+    send(caller);
+  });
+  next_due_ = after(next_due_, 1 / static_cast<double>(workload_.rate));
 }
 
 void Run::send(Caller& caller) {
@@ -123,19 +138,24 @@ void Run::send(Caller& caller) {
 Request Run::request(const Caller& caller) {
   switch (workload_.operation) {
     case Operation::kPut:
-      return put_request(caller.index, next_value());
+      return put_request(key(caller.index), next_value());
     case Operation::kTxn:
-      return update_request(caller.index, caller.mod_revision, next_value());
+      return update_request(key(caller.index), caller.mod_revision, next_value());
     case Operation::kGet:
-      return get_request(caller.index);
+      return get_request(key(caller.index));
+    case Operation::kCount:
+      return count_request(kPrefix);
     default:
-      return page_request(caller.index, kPageKeys, caller.list_revision);
+      // A client continues a list directly after the last key that it received.
+      const bool continues = caller.list_revision != 0 && caller.index != 0;
+      return page_request(kPrefix, continues ? key(caller.index - 1) + '\0' : key(caller.index),
+                          workload_.page_keys, caller.list_revision);
   }
 }
 
 void Run::handle_response(Caller& caller, const Response& response) {
   if (!response.error.empty() || !is_plausible(caller, response)) {
-    count_error(describe(response));
+    results_.count_error(describe(response));
     return start_call(caller);
   }
   revision_ = std::max(revision_, response.revision);
@@ -149,21 +169,21 @@ void Run::handle_response(Caller& caller, const Response& response) {
     mod_revision = std::max(mod_revision, response.revision);
     results_.value_bytes += workload_.value_bytes;
   } else if (workload_.operation == Operation::kPages) {
-    caller.index = response.more ? caller.index + kPageKeys : 0;
+    caller.index = response.more ? caller.index + workload_.page_keys : 0;
     caller.list_revision = response.more ? response.revision : 0;
   }
-  const std::chrono::duration<float, std::milli> latency = Clock::now() - caller.started;
-  results_.latencies_ms.push_back(latency.count());
+  results_.latencies_ms.push_back(milliseconds_since(caller.started));
   start_call(caller);
 }
 
 bool Run::is_plausible(const Caller& caller, const Response& response) const {
   if (workload_.operation == Operation::kPut) return response.revision > caller.mod_revision;
+  if (workload_.operation == Operation::kCount) return response.count == workload_.keys;
   if (workload_.operation == Operation::kTxn) {
     return (response.succeeded ? response.revision : response.mod_revision) > caller.mod_revision;
   }
   const uint64_t count = workload_.operation == Operation::kGet ? 1 : workload_.keys - caller.index;
-  const uint64_t items = std::min(count, kPageKeys);
+  const uint64_t items = std::min(count, workload_.page_keys);
   return response.count == count && response.items == items && response.more == (items < count) &&
          response.value_bytes == items * workload_.value_bytes &&
          response.mod_revision == mod_revisions_[caller.index + items - 1];
@@ -178,7 +198,8 @@ void Run::handle_second() {
     const uint64_t done = samples_[second].calls - samples_[second - kIntervalSeconds].calls;
     results_.rates.push_back(static_cast<double>(done) / kIntervalSeconds);
   }
-  if (second % kCompactSeconds == kCompactSeconds / 2 && second < workload_.seconds) {
+  if (second % kCompactSeconds == kCompactSeconds / 2 && second < workload_.seconds &&
+      old_revision_ == 0) {
     compact(samples_[second - std::min(kCompactSeconds, second / 2)].revision);
   }
 }
@@ -189,13 +210,9 @@ void Run::compact(uint64_t revision) {
   ++compactions_in_flight_;
   control_.call(compact_request(revision), [this](const Response& response) {
     --compactions_in_flight_;
-    if (!response.error.empty()) return count_error("compaction: " + response.error);
+    if (!response.error.empty()) return results_.count_error("compaction: " + response.error);
     ++results_.compactions;
   });
-}
-
-void Run::count_error(const std::string& text) {
-  if (++results_.errors <= kErrorsPrintedMax) std::cerr << "grpc-load: " << text << '\n';
 }
 
 // Returns the newest known revision that all watchers have received.
@@ -203,11 +220,6 @@ uint64_t Run::delivered_revision() const {
   uint64_t revision = revision_;
   for (const uint64_t seen : watch_revisions_) revision = std::min(revision, seen);
   return revision;
-}
-
-std::string_view Run::next_value() {
-  letters_offset_ = (letters_offset_ + workload_.value_bytes) % kValueOffsets;
-  return std::string_view(letters_).substr(letters_offset_, workload_.value_bytes);
 }
 
 }  // namespace kvstore::bench

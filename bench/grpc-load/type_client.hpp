@@ -1,0 +1,60 @@
+// The part of a simulated Kubernetes API server that serves one type of objects.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "connection.hpp"
+
+namespace kvstore::bench {
+
+// Has a connection to one member, and moves to the next member if that fails.  It can keep a cache
+// current, of which only the revision exists.
+class TypeClient {
+ public:
+  // Receives a failure, and the time at which the failed call began.
+  using OnError = std::function<void(const std::string& text, Clock::time_point began)>;
+
+  TypeClient(EventLoop* loop, std::vector<uint16_t> ports, std::string prefix, OnError on_error);
+  TypeClient(const TypeClient&) = delete;
+
+  // Reports a failure before `on_response` runs.
+  void call(Request request, Connection::Handler on_response);
+  // Reads all objects at one revision, in pages.  `on_done` gets the revision, or 0 after a
+  // failure.
+  void list(const std::function<void(uint64_t)>& on_done);
+  // Keeps the cache current from `revision` on.
+  void watch(uint64_t revision);
+  // Discards the cache, lists all objects, and watches again.
+  void restart();
+  // A consistent list from the cache: gets the store's revision, and waits until the cache has it.
+  void await_fresh_cache();
+
+  uint64_t revision() const { return revision_; }
+  // Returns Clock::time_point::max() without a watch.
+  Clock::time_point watching_since() const { return watching_since_; }
+  uint64_t calls_in_flight() const { return calls_in_flight_; }
+
+ private:
+  Connection& connection();
+  void list_from(const std::string& first, uint64_t revision,
+                 const std::function<void(uint64_t)>& on_done);
+  void handle_watch_response(const Response& response);
+  void stop_watch();
+  void await_revision(uint64_t revision, Clock::time_point began);
+
+  EventLoop& loop_;
+  std::vector<uint16_t> ports_;  // the current one comes first
+  const std::string prefix_;
+  const OnError on_error_;
+  Connection* connection_;
+  uint64_t calls_in_flight_ = 0;
+  int32_t watch_ = 0;  // its stream; 0: none
+  uint64_t revision_ = 0;
+  Clock::time_point watching_since_ = Clock::time_point::max();
+  Clock::time_point progress_due_;
+};
+
+}  // namespace kvstore::bench
