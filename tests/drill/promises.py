@@ -60,10 +60,15 @@ def check_status(cluster, seconds=TIMEOUT):
             time.sleep(1)
 
 
+def must_keep_history(ledger):
+    return ledger.kept_revision and ledger.bulk_bytes <= MODEST_BYTES
+
+
 def check_history(cluster):
     """By default, a keyspace keeps the history of an hour."""
     for name, ledger in cluster.ledgers.items():
-        if (revision := ledger.kept_revision) and ledger.bulk_bytes <= MODEST_BYTES and any(
+        revision = ledger.kept_revision
+        if revision and must_keep_history(ledger) and any(
                 fetch(node, name, revision=revision)[0] == "compacted" for node in cluster.running()):
             cluster.report(9, f"{name} has lost revision {revision}, although it has written only "
                               f"{ledger.bulk_bytes // MIB} MiB")

@@ -6,7 +6,7 @@ import shutil
 import subprocess
 
 from deployment import SMALL_DISK_MIB, offers, stretched
-from promises import AFTER_EACH_REPAIR, restored_items
+from promises import AFTER_EACH_REPAIR, MODEST_BYTES, must_keep_history, restored_items
 from workload import adopt, fetch, is_writable
 
 BULK_PREFIX = "bulk/"
@@ -31,7 +31,10 @@ def free_disks(cluster):
             (node.disk / FILLER).unlink()
             for ledger in cluster.ledgers.values():
                 ledger.kept_revision = None  # a full disk costs history, and no keyspace caused it
+    may_be_full = any(ledger.bulk_bytes > MODEST_BYTES for ledger in cluster.ledgers.values())
     for name, ledger in cluster.ledgers.items():
+        if may_be_full and must_keep_history(ledger):
+            continue  # on a full disk, its own deletes would shorten that history (docs/sizing.md)
         if cluster.features.small_disks and ledger.bulk_bytes and ledger.survivors is None:
             cluster.insist("--keyspace", name, "delete", "--prefix", BULK_PREFIX,
                            f"--timeout={stretched(CLIENT_TIMEOUT_SECONDS):.0f}s", promise=9, codes=DONE_OR_ABSENT)
