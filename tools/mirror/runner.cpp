@@ -76,9 +76,13 @@ class Runner {
   }
 
   Failure work() {
+    std::string last_code;
     for (std::chrono::seconds pause{0}; begin_attempt(pause);) {
       Error error = attempt();
       pause = {};
+      // A request has no user if a base, also that of another mirror, turns auth on while it runs.
+      const bool is_repeated = std::exchange(last_code, error.code) == error.code;
+      if (error.code == "unauthenticated" && !is_repeated) continue;
       if (error.code == "mirror_changed" || is_interrupted_) continue;
       monitor_.set_error(error.message);
       if (is_permanent(error) && !may_pass(error)) return error;
