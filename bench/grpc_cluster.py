@@ -50,6 +50,12 @@ class TlsCluster(harness.Etcd):
         return [self.program, *flags, "--watch-progress-notify-interval=5s",
                 *(f"--set={setting}" for setting in self.settings)]
 
+    def leader_process(self) -> "subprocess.Popen[bytes]":
+        self.wait_for("a leader", self.find_leader)
+        assert self.leader is not None
+        process: subprocess.Popen[bytes] = self.processes[self.leader]
+        return process
+
     def connect(self, port: int, timeout: float) -> socket.socket:
         return self.tls.wrap_socket(super().connect(port, timeout), server_hostname="127.0.0.1")
 

@@ -31,13 +31,12 @@ Connection& TypeClient::connection() {
   return *connection_;
 }
 
-void TypeClient::call(Request request, Connection::Handler on_response) {
+void TypeClient::call(Request request, const Connection::Handler& on_response) {
   ++calls_in_flight_;
-  auto finish = [this, began = Clock::now(),
-                 next = std::move(on_response)](const Response& response) {
+  auto finish = [this, began = Clock::now(), on_response](const Response& response) {
     --calls_in_flight_;
     if (!response.error.empty()) on_error_(prefix_ + ": " + response.error, began);
-    next(response);
+    on_response(response);
   };
   connection().call(std::move(request), std::move(finish));
 }

@@ -21,7 +21,7 @@ class TypeClient {
   TypeClient(const TypeClient&) = delete;
 
   // Reports a failure before `on_response` runs.
-  void call(Request request, Connection::Handler on_response);
+  void call(Request request, const Connection::Handler& on_response);
   // Reads all objects at one revision, in pages.  `on_done` gets the revision, or 0 after a
   // failure.
   void list(const std::function<void(uint64_t)>& on_done);
