@@ -6,12 +6,12 @@ find_package(ZLIB REQUIRED)
 add_library(api_grpc STATIC
   options.cpp service.cpp services.cpp
   rpc/call.cpp rpc/change.cpp rpc/engine.cpp rpc/etcd_metrics.cpp rpc/request_metrics.cpp rpc/subscription.cpp
-  h2/gzip.cpp h2/headers.cpp h2/message.cpp h2/session.cpp h2/stream.cpp
-  gateway/exchange.cpp gateway/json.cpp gateway/probes.cpp gateway/routes.cpp
+  h2/gzip.cpp h2/headers.cpp h2/message.cpp h2/range_format.cpp h2/session.cpp h2/stream.cpp
+  gateway/exchange.cpp gateway/json.cpp gateway/probes.cpp gateway/range_format.cpp gateway/routes.cpp
   gateway/session.cpp
   etcd/auth.cpp etcd/cluster.cpp etcd/cluster_view.cpp etcd/election.cpp etcd/kv.cpp etcd/late_reads.cpp etcd/leader_guard.cpp
   etcd/lease.cpp etcd/lock.cpp etcd/lock_queue.cpp etcd/maintenance.cpp etcd/protocol.cpp etcd/range.cpp
-  etcd/range_stream.cpp etcd/retry.cpp etcd/txn.cpp etcd/validate.cpp etcd/watch.cpp etcd/write.cpp
+  etcd/range_encoder.cpp etcd/range_sender.cpp etcd/range_stream.cpp etcd/retry.cpp etcd/txn.cpp etcd/validate.cpp etcd/watch.cpp etcd/write.cpp
   native/control.cpp native/errors.cpp native/operations.cpp native/reads.cpp native/service.cpp
   native/writes.cpp
   standard/health.cpp standard/reflection.cpp)

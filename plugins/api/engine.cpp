@@ -136,6 +136,22 @@ class PendingRead final : public PendingWork {
   sdk::Reader reader_;
 };
 
+// Like run_blocking(), but waits for its turn in the ScanQueue.
+Task<> run_scan(Call& call, const kvs_call& caller, std::function<void()> fn) {
+  struct Scan final : PendingWork {
+    using PendingWork::PendingWork;
+    void run() noexcept override {
+      ScanQueue& scans = context.scans;  // complete() may destroy this object
+      complete(work);
+      scans.finish();
+    }
+    std::function<void()> work;
+  } pending(call);
+  pending.work = std::move(fn);
+  pending.context.scans.submit(std::string(sdk::view(caller.remote_address)), &pending);
+  co_await pending.wait();
+}
+
 }  // namespace
 
 Task<> run_blocking(Call& call, std::function<void()> fn) {
@@ -196,7 +212,9 @@ Task<> LongRead::step(kvs_call caller, OnReader fn) {
   if (reader_) {
     const auto again = [&] { fn(reader_); };
     try {
-      co_await run_blocking(call_, again);
+      Task<> task =
+          cost_ == ReadCost::kScan ? run_scan(call_, caller, again) : run_blocking(call_, again);
+      co_await task;
       co_return;
     } catch (const EngineError& error) {
       if (error.status != KVS_E_CANCELLED) throw;
@@ -204,9 +222,9 @@ Task<> LongRead::step(kvs_call caller, OnReader fn) {
     reader_ = {};
   }
   const auto first = [&](sdk::Reader& opened) {
+    options_ = sdk::read_options(KVS_READ_STALE, opened.revision());
+    fn(opened);
     reader_ = std::move(opened);
-    options_ = sdk::read_options(KVS_READ_STALE, reader_.revision());
-    fn(reader_);
   };
   co_await read(call_, caller, options_, first, cost_);
 }

@@ -48,6 +48,9 @@ class LongRead {
 
   // Runs `fn`.  If the reader has expired, runs it again with a new one, which `caller` opens.
   Task<> step(kvs_call caller, OnReader fn);
+  // The next step then opens another reader, and fails if the revision was compacted.  `fn` may
+  // close its reader too.
+  void close_reader() { reader_ = {}; }
 
  private:
   Call& call_;

@@ -7,6 +7,7 @@ from harness import MIB, SANITIZED, Cluster, equal, messages, pb, prefix, wait_f
 from raw_http2 import PUT, RANGE, WATCH, Client, framed, metric, window_update
 
 ALL = prefix(b"k/")
+SORTED = ALL | {"sort_target": "MOD"}  # such a response is held whole
 SMALL_MEMORY = {"max_memory_bytes": 16 * MIB}
 
 
@@ -42,7 +43,7 @@ def test_calls_continue_beside_a_huge_response():
         for key in range(9):
             node.kv.Put(key=b"k/%d" % key, value=bytes(MIB))
         client = Client(node, window=1000)
-        huge = start_unread(client, RANGE, pb.RangeRequest(**ALL))
+        huge = start_unread(client, RANGE, pb.RangeRequest(**SORTED))
         equal(client.call(PUT, framed(pb.PutRequest(key=b"key", value=bytes(100_000)))).code, "OK")
         client.send(window_update(huge, 10 * MIB))
         equal(client.finish(huge).code, "OK")
@@ -52,9 +53,9 @@ def test_client_that_stops_midway_loses_its_memory():
     with Cluster(options=SMALL_MEMORY | {"send_timeout_ms": 200}) as (node,):
         for key in range(13):
             node.kv.Put(key=b"k/%d" % key, value=bytes(MIB))
-        assert Client(node, window=4 * MIB).call(RANGE, framed(pb.RangeRequest(**ALL))).reset
+        assert Client(node, window=4 * MIB).call(RANGE, framed(pb.RangeRequest(**SORTED))).reset
         gateway = http.client.HTTPConnection(node.address)
-        gateway.request("POST", "/v3/kv/range", '{"key": "AA==", "range_end": "AA=="}')
+        gateway.request("POST", "/v3/kv/range", '{"key": "AA==", "range_end": "AA==", "sort_target": "MOD"}')
         with gateway.getresponse() as response:
             equal(response.status, 200)
             wait_for("memory to be taken back", lambda: metric(node, "memory_bytes") == 0)

@@ -34,7 +34,6 @@ Task<> compact(Call& call, const pb::CompactionRequest& request, pb::CompactionR
 Task<> range_with(Call& call, kvs_read_options options, const pb::RangeRequest& request,
                   pb::RangeResponse* response) {
   validate(request);
-  options.revision = static_cast<uint64_t>(std::max<int64_t>(request.revision(), 0));
   uint64_t revision = 0;
   const auto fill = [&](const Reader& reader) {
     revision = reader.revision();
@@ -61,6 +60,17 @@ bool found_lock_key(const pb::RangeRequest& request, const pb::RangeResponse& re
   return lease != 0 && lease == response.kvs(0).lease();
 }
 
+bool uses_weaker_default(const Call& call, const pb::RangeRequest& request) {
+  // A stale node may not have reached a revision that the client has seen.
+  return call.context().options.default_read.consistency != KVS_READ_LINEARIZABLE &&
+         request.revision() <= 0 && !request.serializable() && !reads_lock_queue(request);
+}
+
+kvs_read_options requested_options(const pb::RangeRequest& request) {
+  return read_options(request.serializable() ? KVS_READ_STALE : KVS_READ_LINEARIZABLE,
+                      static_cast<uint64_t>(std::max<int64_t>(request.revision(), 0)));
+}
+
 Task<> range_by_default(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response) {
   co_await range_with(call, call.context().options.default_read, request, response);
   if (!found_lock_key(request, *response)) co_return;
@@ -70,18 +80,18 @@ Task<> range_by_default(Call& call, const pb::RangeRequest& request, pb::RangeRe
 
 }  // namespace
 
+kvs_read_options read_options_for(const Call& call, const pb::RangeRequest& request) {
+  return uses_weaker_default(call, request) ? call.context().options.default_read
+                                            : requested_options(request);
+}
+
 Task<> handle_range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response) {
-  const bool has_default = call.context().options.default_read.consistency != KVS_READ_LINEARIZABLE;
-  // A stale node may not have reached a revision that the client has seen.
-  if (has_default && request.revision() <= 0 && !request.serializable() &&
-      !reads_lock_queue(request))
-    return range_by_default(call, request, response);
+  if (uses_weaker_default(call, request)) return range_by_default(call, request, response);
   return range(call, request, response);
 }
 
 Task<> range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response) {
-  const uint32_t consistency = request.serializable() ? KVS_READ_STALE : KVS_READ_LINEARIZABLE;
-  return range_with(call, read_options(consistency), request, response);
+  return range_with(call, requested_options(request), request, response);
 }
 
 Task<> put(Call& call, const pb::PutRequest& request, pb::PutResponse* response) {
@@ -134,7 +144,7 @@ Task<> delete_range(Call& call, const pb::DeleteRangeRequest& request,
 }
 
 void add_kv_service(Router* router) {
-  router->add(kProtocol, "/etcdserverpb.KV/Range", handle_range);
+  router->add({.path = "/etcdserverpb.KV/Range", .protocol = kProtocol, .handler = serve_range});
   router->add(kProtocol, "/etcdserverpb.KV/RangeStream", range_stream);
   router->add(kProtocol, "/etcdserverpb.KV/Put", put);
   router->add(kProtocol, "/etcdserverpb.KV/DeleteRange", delete_range);

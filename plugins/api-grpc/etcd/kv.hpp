@@ -15,6 +15,9 @@ Task<> delete_range(Call& call, const pb::DeleteRangeRequest& request,
 Task<> txn(Call& call, const pb::TxnRequest& request, pb::TxnResponse* response);
 
 // Unlike range(), these apply the option default_consistency.
+kvs_read_options read_options_for(const Call& call, const pb::RangeRequest& request);
+// Receives the request, and sends the response in pieces if its order allows that.
+Task<> serve_range(Call& call);
 Task<> handle_range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response);
 Task<> range_stream(Call& call, const pb::RangeRequest& request);
 

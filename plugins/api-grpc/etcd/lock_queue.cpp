@@ -4,6 +4,7 @@
 #include <charconv>
 #include <exception>
 #include <memory>
+#include <stdexcept>
 
 #include "etcd/leader_guard.hpp"
 #include "etcd/lease.hpp"
@@ -30,6 +31,8 @@ class UncancellableCall final : private Stream {
  private:
   Input receive(Message*) override { return Input::kEnd; }
   void send(const Message&) override {}
+  void send_piece(std::string, uint64_t) override {}
+  const RangeFormat& range_format() const override { throw std::logic_error("no client"); }
   bool can_send() const override { return true; }
   void finish(const Status&) override {}
 

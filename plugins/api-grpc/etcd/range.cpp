@@ -29,21 +29,30 @@ bool sorts_before(pb::RangeRequest::SortTarget target, const mvccpb::KeyValue& a
   }
 }
 
-// Counts the range of a full page, and records the count of the next page's range.
+}  // namespace
+
 uint64_t count_for_page(Call& call, const Reader& reader, const pb::RangeRequest& request,
-                        const pb::RangeResponse& page) {
+                        const std::string& last_key, uint64_t page_keys) {
   CountCache& cache = call.keyspace().counts;
   CountCache::Range range{reader.revision(), request.key(), request.range_end()};
   std::optional<uint64_t> count = cache.find(range);
   if (!count) count = reader.count(to_engine_range(range.key, range.end));
-  if (request.sort_order() != pb::RangeRequest::DESCEND) {
-    range.key = page.kvs().rbegin()->key() + '\0';
-    cache.add(std::move(range), *count - static_cast<uint64_t>(page.kvs_size()));
+  if (request.sort_order() != pb::RangeRequest::DESCEND && *count > page_keys) {
+    range.key = last_key + '\0';
+    cache.add(std::move(range), *count - page_keys);
   }
   return *count;
 }
 
-}  // namespace
+bool lists_in_key_order(const pb::RangeRequest& request) {
+  return request.sort_target() == pb::RangeRequest::KEY && !request.count_only() &&
+         !request.range_end().empty() && to_range(request.key(), request.range_end());
+}
+
+bool passes_filters(const pb::RangeRequest& request, const kvs_item& item) {
+  return passes_filters(request, static_cast<int64_t>(item.create_revision),
+                        static_cast<int64_t>(item.mod_revision));
+}
 
 bool has_filters(const pb::RangeRequest& request) {
   return request.min_mod_revision() != 0 || request.max_mod_revision() != 0 ||
@@ -103,16 +112,14 @@ void read_range(Call& call, const Reader& reader, const pb::RangeRequest& reques
   uint64_t count = 0;
   const auto take = [&](const kvs_item& item) {
     ++count;
-    if (!passes_filters(request, static_cast<int64_t>(item.create_revision),
-                        static_cast<int64_t>(item.mod_revision))) {
-      return;
-    }
+    if (!passes_filters(request, item)) return;
     call.reserve_memory(key_value_bytes(item));
     to_key_value(item, response->add_kvs());
   };
   scan_all(call, reader, op.range, op.flags, op.limit, std::ref(take));
   arrange(request, response);
-  if (op.limit != 0 && response->more()) count = count_for_page(call, reader, request, *response);
+  if (op.limit != 0 && response->more())
+    count = count_for_page(call, reader, request, response->kvs().rbegin()->key(), op.limit - 1);
   response->set_count(static_cast<int64_t>(count));
 }
 

@@ -7,7 +7,10 @@
 
 namespace kvstore::grpc::etcd {
 
+// Returns true if the response has the items of a range, sorted by key in either direction.
+bool lists_in_key_order(const pb::RangeRequest& request);
 bool has_filters(const pb::RangeRequest& request);
+bool passes_filters(const pb::RangeRequest& request, const kvs_item& item);
 // Returns the GET that selects the items for a request.  Its limit is 0 if the request needs all
 // keys of the range.  Otherwise it includes one extra item, which shows that there are more.
 kvs_op to_op(const pb::RangeRequest& request);
@@ -16,6 +19,9 @@ void arrange(const pb::RangeRequest& request, pb::RangeResponse* response);
 // [work pool] Fills everything but the header.  Ignores request.revision().
 void read_range(Call& call, const Reader& reader, const pb::RangeRequest& request,
                 pb::RangeResponse* response);
+// [work pool] Counts the range of a full page, and records the count of the next page's range.
+uint64_t count_for_page(Call& call, const Reader& reader, const pb::RangeRequest& request,
+                        const std::string& last_key, uint64_t page_keys);
 // Counts a range in the metrics.  read_range() does so itself.
 void count_range(const Call& call);
 

@@ -50,10 +50,8 @@ class RangeStream {
 
 // Other requests get the response of Range in one piece.
 bool is_plain_scan(const pb::RangeRequest& request) {
-  return request.sort_target() == pb::RangeRequest::KEY &&
-         request.sort_order() != pb::RangeRequest::DESCEND && !has_filters(request) &&
-         !request.count_only() && !request.range_end().empty() &&
-         to_range(request.key(), request.range_end());
+  return lists_in_key_order(request) && request.sort_order() != pb::RangeRequest::DESCEND &&
+         !has_filters(request);
 }
 
 }  // namespace
@@ -67,10 +65,7 @@ Task<> range_stream(Call& call, const pb::RangeRequest& request) {
     co_await whole;
     co_return call.send(response);
   }
-  kvs_read_options options = request.revision() > 0 ? read_options(KVS_READ_LINEARIZABLE)
-                                                    : call.context().options.default_read;
-  if (request.serializable()) options = read_options(KVS_READ_STALE);
-  options.revision = static_cast<uint64_t>(std::max<int64_t>(request.revision(), 0));
+  const kvs_read_options options = read_options_for(call, request);
   if (options.consistency == KVS_READ_STALE) co_await catch_up(call);
 
   RangeStream stream(call, request);

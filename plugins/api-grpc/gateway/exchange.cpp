@@ -127,7 +127,15 @@ void Exchange::send_encoded(std::string response) {
   call_->reply.body = std::move(response);
 }
 
+void Exchange::send_piece(std::string piece, uint64_t rest_bytes) {
+  if (session_->is_streaming()) return session_->send_piece(piece);
+  if (rest_bytes == 0) return send_encoded(std::move(piece));
+  respond({.body = std::move(piece), .more_bytes = rest_bytes});
+}
+
 void Exchange::finish(const Status& status) {
+  if (session_->is_streaming() && !method_->streams_responses)
+    return session_->end_response(/*is_complete=*/status.code == Code::kOk);
   const auto encode = method_->streams_responses ? encode_stream_error : encode_error;
   if (session_->is_streaming() ||
       (call_->context().options.lease_refusals_in_body && is_lease_refusal(*method_, status))) {

@@ -81,6 +81,11 @@ class SizeEstimator {
   uint64_t packed_bytes_ = 0;
 };
 
+uint64_t checked_length(uint64_t length) {
+  if (length > INT_MAX) throw Status(Code::kResourceExhausted, "the response exceeds 2 GiB");
+  return length;
+}
+
 }  // namespace
 
 uint64_t message_length(std::string_view bytes) {
@@ -90,19 +95,21 @@ uint64_t message_length(std::string_view bytes) {
 }
 
 size_t encoded_length(const Message& message) {
-  const size_t length = message.ByteSizeLong();
-  if (length > INT_MAX) throw Status(Code::kResourceExhausted, "the response exceeds 2 GiB");
-  return length;
+  return checked_length(message.ByteSizeLong());
+}
+
+void append_prefix(uint64_t length, std::string* out) {
+  checked_length(length);
+  for (int shift = 8 * (kPrefixBytes - 1); shift >= 0; shift -= 8)
+    out->push_back(static_cast<char>(length >> shift));
 }
 
 void append_message(const Message& message, size_t length, std::string* out) {
-  const size_t start = out->size();
-  out->resize(start + kPrefixBytes + length);
-  auto* const prefix = reinterpret_cast<uint8_t*>(out->data() + start);
-  for (size_t i = kPrefixBytes - 1; i > 0; --i, length >>= 8) {
-    prefix[i] = static_cast<uint8_t>(length);
-  }
-  message.SerializeWithCachedSizesToArray(prefix + kPrefixBytes);
+  const size_t start = out->size() + kPrefixBytes;
+  out->reserve(start + length);
+  append_prefix(length, out);
+  out->resize(start + length);
+  message.SerializeWithCachedSizesToArray(reinterpret_cast<uint8_t*>(out->data() + start));
 }
 
 uint64_t estimate_decoded_bytes(std::string_view bytes, const google::protobuf::Descriptor& type) {

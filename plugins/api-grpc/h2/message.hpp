@@ -20,6 +20,9 @@ uint64_t message_length(std::string_view bytes);
 // Throws Status if the message is too large to encode.
 size_t encoded_length(const Message& message);
 
+// Throws Status if the length is too large.
+void append_prefix(uint64_t length, std::string* out);
+
 // Appends the prefix and the message.  `length` is the result of encoded_length().
 void append_message(const Message& message, size_t length, std::string* out);
 

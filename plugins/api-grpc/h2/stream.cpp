@@ -52,6 +52,9 @@ class Http2Stream::ChargedCall final : public Call {
   }
 
  private:
+  uint64_t connection_bytes() const override { return account_->bytes; }
+  void charge(uint64_t* part, uint64_t bytes) override { account_->charge(part, bytes); }
+
   const std::shared_ptr<Account> account_;
   uint64_t bytes_ = 0;
 };
@@ -268,11 +271,12 @@ Input Http2Stream::receive(Message* request) {
 // ---- Output
 
 bool Http2Stream::can_send() const {
-  return output_.size() < kStreamOutputBytes;
+  return awaits_piece_ ? output_.size() == 0 : output_.size() < kStreamOutputBytes;
 }
 
 void Http2Stream::send(const Message& response) {
   const size_t length = encoded_length(response);
+  check_room(length);
   begin_output(length);
   append_message(response, length, &output_.bytes);
   end_output();
@@ -287,16 +291,25 @@ Stream::Encoder Http2Stream::slow_encoder() const {
 }
 
 void Http2Stream::send_encoded(std::string response) {
-  begin_output(response.size());
-  output_.bytes = std::move(response);  // it is the only one
+  check_room(response.size());
+  send_piece(std::move(response), 0);
+}
+
+void Http2Stream::send_piece(std::string piece, uint64_t rest_bytes) {
+  begin_output(piece.size());
+  output_.bytes = std::move(piece);
+  awaits_piece_ = rest_bytes != 0;
   end_output();
 }
 
-void Http2Stream::begin_output(size_t bytes) {
+void Http2Stream::check_room(size_t bytes) const {
   if (output_.size() + bytes > kSmallBufferBytes && !shared_.account->has_room(bytes)) {
     // Not "too many requests", because a write may already have taken effect.
     throw Status(Code::kUnavailable, kNoMemoryText);
   }
+}
+
+void Http2Stream::begin_output(size_t bytes) {
   if (const EtcdMetrics* metrics = shared_.context->etcd_metrics) metrics->on_sent(bytes);
   if (output_.size() == 0) {
     send_timeout_ = net::TransferTimeout(options().send_timeout_ms, options().min_bytes_per_second);
@@ -318,6 +331,12 @@ void Http2Stream::end_output() {
 
 void Http2Stream::finish(const Status& status) {
   call_.reset();
+  if (awaits_piece_) {
+    // Clients would report the truncated message instead of the status.  They map these codes to
+    // DEADLINE_EXCEEDED or CANCELLED, and to UNAVAILABLE.  A repeated read shows the cause.
+    reset(status.code == Code::kDeadlineExceeded ? NGHTTP2_CANCEL : NGHTTP2_REFUSED_STREAM);
+    return shared_.wake();
+  }
   phase_ = Phase::kFinished;
   status_ = status;
   if (!has_response_) submit_status("200");

@@ -59,6 +59,8 @@ class Http2Stream final : public Stream {
   void send(const Message& response) override;
   Encoder slow_encoder() const override;
   void send_encoded(std::string response) override;
+  void send_piece(std::string piece, uint64_t rest_bytes) override;
+  const RangeFormat& range_format() const override;
   bool can_send() const override;
   void finish(const Status& status) override;
 
@@ -94,6 +96,7 @@ class Http2Stream final : public Stream {
   void close_input();
   void fail_input(Status status);
 
+  void check_room(size_t bytes) const;
   void begin_output(size_t bytes);
   void end_output();
   void submit_headers();
@@ -116,6 +119,7 @@ class Http2Stream final : public Stream {
 
   Buffer output_;
   bool has_response_ = false;  // the response headers have been submitted
+  bool awaits_piece_ = false;  // the last message is incomplete
   bool is_deferred_ = false;   // nghttp2 waits for more output
   Status status_;
   net::TransferTimeout send_timeout_;

@@ -14,6 +14,9 @@ namespace {
 
 // A call may always use this much, so that large responses cannot block small ones.
 constexpr uint64_t kGuaranteedBytes = 16 << 10;
+// A piece of a response gets this fraction of the spare memory, within these bounds.
+constexpr uint64_t kPiecesPerSpareMemory = 128;
+constexpr uint64_t kPieceBytesMin = 4 << 10, kPieceBytesMax = 8 << 20;
 // Takes about two milliseconds as JSON.
 constexpr uint64_t kEncodedOnLoopBytesMax = 256 << 10;
 // All other credentials reach the engine unchanged.
@@ -146,6 +149,14 @@ void Call::reserve_memory(uint64_t bytes) {
   if (own > kGuaranteedBytes && all > context().options.max_memory_bytes) {
     throw EngineError(KVS_E_BUSY, "not enough memory for the response (max_memory_bytes)");
   }
+}
+
+// Pieces fill up to three quarters of the memory, and those of one connection about one quarter.
+// h2::Account therefore still admits its other calls.
+uint64_t Call::piece_bytes() const {
+  const uint64_t limit = context().options.max_memory_bytes / 4 * 3;
+  const uint64_t spare = limit - std::min(limit, context().memory_bytes + 2 * connection_bytes());
+  return std::clamp(spare / kPiecesPerSpareMemory, kPieceBytesMin, kPieceBytesMax);
 }
 
 void Call::release_memory() {

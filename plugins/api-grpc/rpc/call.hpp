@@ -6,6 +6,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include <google/protobuf/message.h>
 
@@ -19,6 +20,7 @@ using api::Task;
 using google::protobuf::Message;
 
 class Call;
+class RangeFormat;
 
 enum class Input : uint8_t { kMessage, kLater, kEnd };
 
@@ -39,6 +41,10 @@ class Stream {
   using Encoder = std::string (*)(const Message&);
   virtual Encoder slow_encoder() const { return nullptr; }
   virtual void send_encoded(std::string) {}
+  // Queues a piece of the only response of a call, which `rest_bytes` will follow.  It is never
+  // refused, so wait for can_send() before the next one.
+  virtual void send_piece(std::string piece, uint64_t rest_bytes) = 0;
+  virtual const RangeFormat& range_format() const = 0;
   // Returns false while the client has too much output left to read.
   virtual bool can_send() const = 0;
   // Called when the handler has returned.  The call does not use the stream afterwards.
@@ -96,10 +102,14 @@ class Call : public api::Call {
   // [any-thread] Throws Status if the call is cancelled or its deadline has passed.
   void check_active() const override;
 
-  // These three do not wait.  They throw Status if the call is cancelled.
+  // These do not wait.  They throw Status if the call is cancelled.
   Input try_receive(Message* request) { return stream().receive(request); }
   void send(const Message& response) { stream().send(response); }
+  void send_piece(std::string piece, uint64_t rest_bytes) {
+    stream().send_piece(std::move(piece), rest_bytes);
+  }
   bool can_send() const { return stream().can_send(); }
+  const RangeFormat& range_format() const { return stream().range_format(); }
 
   // Waits for the next request.  Returns false if the client has sent its last.
   Task<bool> receive(Message* request);
@@ -120,8 +130,18 @@ class Call : public api::Call {
   // the end of the handler.  Throws EngineError(BUSY) at the limit.
   void reserve_memory(uint64_t bytes);
   void release_memory();
+  // [any-thread] Returns a size for send_piece().  It shrinks as the memory fills up.
+  uint64_t piece_bytes() const;
+  // [any-thread] Sets the memory of the piece that waits for send_piece().  It must end as 0.
+  void charge_piece(uint64_t bytes) { charge(&piece_charge_, bytes); }
 
  private:
+  // [any-thread] Returns the memory that the calls of this connection use.
+  virtual uint64_t connection_bytes() const { return 0; }
+  // [any-thread] Changes one part of the memory in use, whose previous size is in `*part`.
+  virtual void charge(uint64_t* part, uint64_t bytes) {
+    context().memory_bytes += bytes - std::exchange(*part, bytes);  // wraps around to subtract
+  }
   Task<> serve() override;
   void note_transaction(const kvs_result& result) noexcept override;
   Stream& stream() const;
@@ -133,6 +153,7 @@ class Call : public api::Call {
   const std::shared_ptr<KeyspaceState> keyspace_ = context().states.find(context().keyspaces.own());
   const Method* method_ = nullptr;
   std::atomic<uint64_t> reserved_bytes_{0};
+  uint64_t piece_charge_ = 0;
 };
 
 }  // namespace kvstore::grpc

@@ -74,6 +74,8 @@ class Context : public api::Context {
   RequestMetrics* const metrics;
   EtcdMetrics* etcd_metrics = nullptr;             // null: off
   const EtcdHealthMetrics* etcd_health = nullptr;  // likewise
+  // The number of further responses that may keep their reader while they wait for the client.
+  std::atomic<int64_t> reader_slots{static_cast<int64_t>(engine.limits().readers_max / 16)};
   api::KeyspaceCache<KeyspaceState> states{keyspaces};
   std::deque<NodeInfo> nodes;  // each belongs to one event loop
 };

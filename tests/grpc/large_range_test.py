@@ -1,0 +1,170 @@
+"""Goal: a list of any size is served in bounded memory, and a client that stalls delays no other.
+Method: real servers with the default limits.  A transaction, which builds the whole message, is the reference."""
+import base64
+import concurrent.futures
+import http.client
+import json
+import random
+
+from google.protobuf.json_format import MessageToDict
+from harness import MIB, SANITIZED, Cluster, equal, fails, pb, prefix, wait_for
+from raw_http2 import PUT, RANGE, REFUSED_STREAM, Client, framed, metric, window_update
+
+ALL = prefix(b"k/")
+LIST = framed(pb.RangeRequest(**ALL))
+
+
+def value_of(number, size):
+    return b"%05d" % number * (size // 5)
+
+
+def fill(node, count, size):
+    step = min(100, 1_000_000 // size)
+    for first in range(0, count, step):
+        node.kv.Txn(success=[{"request_put": {"key": b"k/%05d" % i, "value": value_of(i, size)}}
+                             for i in range(first, min(first + step, count))])
+
+
+def check_values(values, count, size):
+    equal([value == value_of(i, size) for i, value in enumerate(values)], [True] * count)
+
+
+def check_pages(readers, size):
+    def read(_):
+        page = node.kv.Range(**ALL, limit=10_000)
+        equal((page.count, page.more), (10_001, True))
+        check_values((kv.value for kv in page.kvs), 10_000, size)
+
+    with Cluster() as (node,), concurrent.futures.ThreadPoolExecutor(readers) as pool:
+        fill(node, 10_001, size)
+        before = node.rss("VmRSS")
+        list(pool.map(read, range(readers)))
+        growth = node.rss("VmHWM") - before
+        print(f"peak RSS grew by {growth // MIB} MiB")
+        assert SANITIZED or growth < 64 * MIB
+
+
+def test_a_page_of_large_nodes():
+    check_pages(1, 55_000)
+
+
+def test_three_pages_of_pods():
+    check_pages(3, 20_000)
+
+
+def random_range(generator, newest):
+    request = {"key": b"k/%03d" % generator.randrange(40), "range_end": generator.choice([b"k0", b"\0", b"k/080"])}
+    choices = {"limit": generator.choice([1, 2, generator.randrange(120)]), "keys_only": True, "sort_order": "DESCEND"}
+    choices |= {name: generator.randint(1, newest) for name in ("revision", "min_mod_revision", "max_create_revision")}
+    return request | {name: value for name, value in choices.items() if generator.random() < 0.3}
+
+
+def check_against_whole_messages(**cluster):
+    generator = random.Random(1)
+    with Cluster(options={"max_request_bytes": 8 * MIB}, **cluster) as (node,):
+        lease = node.lease.LeaseGrant(TTL=3600).ID
+        sizes = [0, 1, 2, 127, 128, 16_384, 100_001] * 20 + [MIB - 1, MIB, MIB + 1] * 4
+        node.kv.Put(key=b"k/050-large", value=generator.randbytes(7 * MIB), lease=lease)
+        for size in generator.sample(sizes, len(sizes)):
+            node.kv.DeleteRange(key=b"k/%03d" % generator.randrange(500))
+            newest = node.kv.Put(key=b"k/%03d" % generator.randrange(100), value=generator.randbytes(size),
+                                 lease=generator.choice([0, lease])).header.revision
+        client, largest = Client(node), 0
+        for request in [ALL, prefix(b"none"), *(random_range(generator, newest) for _ in range(30))]:
+            whole = node.kv.Txn(success=[{"request_range": request}])
+            expected = whole.responses[0].response_range
+            expected.header.CopyFrom(whole.header)
+            assert client.call(RANGE, framed(pb.RangeRequest(**request))).data == framed(expected), request
+            status, body = node.request("POST", "/v3/kv/range", MessageToDict(pb.RangeRequest(**request)))
+            document = MessageToDict(expected, preserving_proto_field_name=True)
+            assert (status, body.decode()) == (200, json.dumps(document, separators=(",", ":"))), request
+            largest = max(largest, expected.ByteSize())
+        assert largest > 10 * MIB, "the responses must need several pieces"
+
+
+def test_pieces_equal_the_whole_message():
+    check_against_whole_messages()
+
+
+def test_pieces_equal_the_whole_message_with_sqlite():
+    check_against_whole_messages(settings={"state.plugin": "storage-sqlite"})
+
+
+def stall(node, calls=1):
+    client = Client(node, window=100)
+    streams = client.start_many(calls, RANGE, LIST)
+    for stream in streams:
+        client.wait(lambda response=client.responses[stream]: response.data or response.ended)
+        assert not client.responses[stream].ended, client.responses[stream]
+    return client, streams
+
+
+def resume(client, stream):
+    client.send(window_update(stream, 1 << 30))
+    return client.finish(stream)
+
+
+def stall_gateway(node):
+    connection = http.client.HTTPConnection(node.address)
+    connection.request("POST", "/v3/kv/range", '{"key": "AA==", "range_end": "AA=="}')
+    return connection.getresponse()
+
+
+def delete_and_compact(node):
+    node.kv.Compact(revision=node.kv.DeleteRange(**ALL).header.revision, physical=True)
+
+
+def test_stalled_readers_delay_no_other():
+    with Cluster() as (node,):
+        fill(node, 200, 55_000)
+        client, streams = stall(node, 5000)  # more than limits.readers_max
+        assert metric(node, "memory_bytes") < 384 * MIB
+        check_values((kv.value for kv in node.kv.Range(**ALL).kvs), 200, 55_000)
+        page, = resume(client, streams[-1]).messages(pb.RangeResponse)
+        check_values((kv.value for kv in page.kvs), 200, 55_000)
+        client.close()
+        wait_for("the memory to be released", lambda: metric(node, "memory_bytes") == 0)
+
+
+def test_stalled_readers_leave_room_on_their_connections():
+    with Cluster() as (node,):
+        fill(node, 20, 1_000_000)
+        for client, _ in [stall(node, 300) for _ in range(3)]:
+            equal(client.call(PUT, framed(pb.PutRequest(key=b"small"))).code, "OK")
+
+
+def test_a_response_continues_in_a_shutdown():
+    with Cluster() as (node,):
+        fill(node, 80, 55_000)
+        client, (stream,) = stall(node)
+        node.process.terminate()
+        client.wait(lambda: client.goaway)
+        page, = resume(client, stream).messages(pb.RangeResponse)
+        check_values((kv.value for kv in page.kvs), 80, 55_000)
+        equal(node.wait_exit(), 0)
+
+
+def test_a_response_survives_a_compaction():
+    with Cluster() as (node,):
+        fill(node, 600, 55_000)
+        client, (stream,) = stall(node)
+        gateway = stall_gateway(node)
+        delete_and_compact(node)
+        check_values((base64.b64decode(kv["value"]) for kv in json.load(gateway)["kvs"]), 600, 55_000)
+        page, = resume(client, stream).messages(pb.RangeResponse)
+        check_values((kv.value for kv in page.kvs), 600, 55_000)
+
+
+def test_a_response_that_cannot_continue_is_no_success():
+    with Cluster() as (node,):
+        fill(node, 600, 55_000)
+        others, _ = stall(node, 256)  # only so many keep their readers
+        client, (stream,) = stall(node)
+        gateway = stall_gateway(node)
+        delete_and_compact(node)
+        equal(resume(client, stream).reset, REFUSED_STREAM)
+        length = gateway.length
+        assert len(gateway.read(length)) < length
+        with fails("OUT_OF_RANGE", "etcdserver: mvcc: required revision has been compacted"):
+            node.kv.Range(**ALL, revision=2)
+        others.close()
