@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <utility>
 
+#include <kvstore/sdk/text/prefix.hpp>
+
 #include <google/protobuf/io/coded_stream.h>
 
 namespace kvstore::bench {
@@ -49,9 +51,7 @@ Request if_unchanged(std::string_view key, uint64_t mod_revision, const Message&
 
 // The first two fields of a RangeRequest or a WatchCreateRequest.
 Message range(std::string_view prefix, std::string_view first) {
-  std::string end(prefix);
-  ++end.back();
-  return std::move(Message().bytes(1, first).bytes(2, end));
+  return std::move(Message().bytes(1, first).bytes(2, sdk::end_of_prefix(prefix)));
 }
 
 }  // namespace

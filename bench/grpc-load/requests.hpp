@@ -1,4 +1,4 @@
-// Encodes the requests of etcd's API.  A prefix ends with a slash.
+// Encodes the requests of etcd's API.
 #pragma once
 
 #include <cstdint>
