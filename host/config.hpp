@@ -123,6 +123,10 @@ struct IntegrityConfig {
   uint64_t interval_ms = 86'400'000;
 };
 
+struct LeasesConfig {
+  uint64_t checkpoint_ms = 0;
+};
+
 // The sources of keys, see key_source.hpp.  Empty: none.
 struct EncryptionConfig {
   std::string key;
@@ -170,6 +174,7 @@ struct Config {
   HistoryConfig history;
   MembershipConfig membership;
   IntegrityConfig integrity;
+  LeasesConfig leases;
 
   // One-line warnings for the operator about settings that are valid but need attention.
   std::vector<std::string> warnings;

@@ -23,7 +23,7 @@ namespace kvstore::host {
   }
 
 KVS_CONFIG_FIELDS(for_each_section, Config, tls, raft, audit, auth, state_sync, limits, snapshot,
-                  encryption, history, membership, integrity)
+                  encryption, history, membership, integrity, leases)
 
 KVS_CONFIG_FIELDS(for_each_key, Config, format, node_id, cluster_name, zone, leader_zones,
                   compatibility, bind_address, advertise_address, metrics_address, data_dir,
@@ -67,5 +67,7 @@ KVS_CONFIG_FIELDS(for_each_key, HistoryConfig, keep, keep_revisions, keep_ms, by
 KVS_CONFIG_FIELDS(for_each_key, MembershipConfig, admit, replace_ms, remove_silent_ms)
 
 KVS_CONFIG_FIELDS(for_each_key, IntegrityConfig, mode, interval_ms)
+
+KVS_CONFIG_FIELDS(for_each_key, LeasesConfig, checkpoint_ms)
 
 }  // namespace kvstore::host

@@ -35,7 +35,7 @@ struct ChangePosition {
 // The feature level of a new cluster.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
 // The highest feature level that this build supports.
-inline constexpr uint32_t kFeatureLevelMax = 18;
+inline constexpr uint32_t kFeatureLevelMax = 19;
 // The feature level that added what etcd's API needs.  README.md lists the changes.
 inline constexpr uint32_t kEtcdLevel = 5;
 // The feature level from which a node can be admitted by its address alone.
@@ -69,6 +69,8 @@ inline constexpr uint32_t kRepairLevel = 17;
 // The feature level from which a keyspace keeps its history if another one fills the disk, and can
 // be deleted on the condition that it is empty.
 inline constexpr uint32_t kIsolationLevel = 18;
+// The feature level that adds LeaseCheckpoint.
+inline constexpr uint32_t kLeaseCheckpointLevel = 19;
 
 // The time and the author of a change.  It is only information: no outcome may depend on it.
 struct Origin {
@@ -331,6 +333,15 @@ struct LeaseEnd {
   bool operator==(const LeaseEnd&) const = default;
 };
 
+// Advances the lease time, which is the time that all leaders together have counted.  Records that
+// the TTLs of `leases` began then at the latest.  CONFLICT unless it is in an entry of `term`.
+struct LeaseCheckpoint {
+  uint64_t term = 0;
+  uint64_t time_ms = 0;
+  std::vector<LeaseRef> leases;  // missing ones are skipped
+  bool operator==(const LeaseCheckpoint&) const = default;
+};
+
 // A lease or per-key TTL that was created, changed or removed.
 struct LeaseChange {
   uint64_t id = 0;
@@ -339,6 +350,7 @@ struct LeaseChange {
   bool ending = false;  // keys remain, so LeaseEnd must be repeated
   uint64_t owner = 0;   // the user who granted it; 0: none
   bool shared = false;
+  uint64_t start_ms = 0;  // the lease time at which its TTL began; 0: not recorded
   bool operator==(const LeaseChange&) const = default;
 };
 
@@ -432,7 +444,7 @@ struct AlarmChange {
 using Command =
     std::variant<Txn, UploadPart, UploadAbort, SweepUploads, Checkpoint, Compact, LeaseGrant,
                  LeaseEnd, RaiseLevel, BumpRevision, auth::Change, NamespaceChange, CatalogChange,
-                 StoreQuota, MirrorCommand, AlarmChange>;
+                 StoreQuota, MirrorCommand, AlarmChange, LeaseCheckpoint>;
 
 struct OpResult {
   Op::Kind kind = Op::Kind::kPut;

@@ -52,6 +52,7 @@ struct Options {
   uint64_t disk_reserve_bytes = 256 << 20;     // 0: no reserve
   uint64_t quota_bytes = 0;                    // see requests/quota.hpp; 0: none
   uint64_t verify_interval_ms = 0;             // see Verification; 0: never
+  uint64_t lease_checkpoint_ms = 0;            // see LeaseCheckpoints; 0: never
   // Limits on requests of all kinds forwarded to this node. Further requests get BUSY.
   uint64_t forwarded_requests_max = 8192;
   uint64_t forwarded_bytes_max = 256 << 20;

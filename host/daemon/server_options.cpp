@@ -74,6 +74,7 @@ void set_limits(const Config& config, ProcessOptions* out) {
   out->node.sync_bytes = config.state_sync.bytes;
   out->node.snapshot_hold_ms = config.snapshot.hold_ms;
   if (config.integrity.mode != "off") out->node.verify_interval_ms = config.integrity.interval_ms;
+  out->node.lease_checkpoint_ms = config.leases.checkpoint_ms;
   out->repairs = config.integrity.mode == "repair";
   out->node.history = history_limits(config.history);
   out->snapshot_chunk_timeout_ms = static_cast<uint32_t>(config.snapshot.chunk_timeout_ms);

@@ -105,7 +105,7 @@ constexpr FlagGroup kFlagGroups[] = {
      "compact-hash-check-time",
      "set integrity.mode to verify and compare the members in the background"},
     {kIgnored, "enable-lease-checkpoint?=false enable-lease-checkpoint-persist?=false",
-     "a new leader restarts the TTL of each lease"},
+     "set leases.checkpoint_ms, or a new leader restarts the TTL of each lease"},
     {kIgnored, "feature-gates", "kvstore has no feature gates"},
     {kIgnored, "max-learners", "only the total of 64 members is limited"},
     {kIgnored, "bcrypt-cost", "passwords are hashed with yescrypt; see auth.hash_cost"},

@@ -17,13 +17,15 @@ constexpr uint64_t kChunkKeys = 1'000;
 struct Leases {
   SimCluster cluster;
 
-  explicit Leases(uint64_t seed, uint64_t trailing_entries = 10) : cluster(seed) {
+  explicit Leases(uint64_t seed, uint64_t trailing_entries = 10, uint64_t checkpoint_ms = 0)
+      : cluster(seed) {
     constexpr size_t kNodes = 3;
     cluster.limits.lease_end_keys_max = kChunkKeys;
     for (size_t i = 0; i < kNodes; ++i) {
       cluster.add_node();
       cluster[i].config.options.trailing_entries = trailing_entries;
       cluster[i].config.options.sync_interval_ms = 200;
+      cluster[i].config.options.lease_checkpoint_ms = checkpoint_ms;
     }
     REQUIRE(cluster.form(kNodes));
     REQUIRE(cluster.run_until([&] { return cluster.converged(); }));
@@ -140,6 +142,49 @@ TEST_CASE("a new leader resets the TTL of every lease") {
   CHECK(gone_us + 300 * kMs >= elected_us + kTtlMs * kMs);
   CHECK(gone_us <= elected_us + (kTtlMs + 1'000) * kMs);
   CHECK(f.gone_us("own") <= elected_us + (kTtlMs + 1'000) * kMs);
+}
+
+TEST_CASE("with checkpoints, a TTL of ten minutes ends within twelve despite elections") {
+  constexpr uint64_t kMinute = 60 * kSecond;
+  Leases f(90, 10, /*checkpoint_ms=*/5'000);
+  const uint64_t sent_us = f.cluster.world.now_us();
+  const uint64_t kept = f.grant(0, 600'000);
+  f.put(0, "kept", kept);
+  f.put(0, "leased", f.grant(0, 600'000));
+  f.put(0, "own", 0, 600'000);
+  for (uint64_t minute = 1; minute <= 17; ++minute) {
+    CAPTURE(minute);
+    f.cluster.run_for(sent_us + minute * kMinute - f.cluster.world.now_us());
+    for (const auto& [key, end] : {std::pair{"leased", 10U}, {"own", 10U}, {"kept", 15U}}) {
+      if (minute <= end) CHECK(f.everywhere(key));
+      if (minute >= end + 2) CHECK(f.anywhere_gone(key));
+    }
+    if (minute == 5) f.call(f.follower(), "lease.keepalive", {{"id", kept}});
+    const size_t leader = f.lead();
+    for (size_t i = 0; i < 3; ++i) {
+      if (i != leader && minute % 3 != 0) continue;
+      f.cluster.crash(i, SimNode::Crash::kPower);
+      f.cluster[i].start();
+    }
+  }
+  REQUIRE(f.cluster.run_until([&] { return f.cluster.converged(); }));
+  CHECK(f.cluster.states_agree());
+  const raft::Index idle_at = f.cluster[f.lead()].node().applied().index;
+  f.cluster.run_for(20 * kSecond);
+  CHECK(f.cluster[f.lead()].node().applied().index == idle_at);
+}
+
+TEST_CASE("a leader uses checkpoints only after it has applied the earlier keep-alives") {
+  Leases f(91, 10, /*checkpoint_ms=*/5'000);
+  const uint64_t id = f.grant(0, 100'000);
+  f.put(0, "a", id);
+  f.cluster.run_for(80 * kSecond);
+  const size_t next = f.follower();
+  f.stall_state(next, kSecond);
+  const uint64_t sent_us = f.cluster.world.now_us();
+  f.call(f.lead(), "lease.keepalive", {{"id", id}});
+  f.transfer(next);
+  CHECK(f.gone_us("a", 110 * kSecond) >= sent_us + 100 * kSecond);
 }
 
 TEST_CASE("leases survive snapshots and a restart of all nodes") {

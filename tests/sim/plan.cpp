@@ -136,6 +136,12 @@ Plan Plan::draw(SimCluster* cluster, uint64_t seed) {
   plan.quotas = seed % 16 == 6 || seed % 16 == 9;
   plan.alarms = seed % 16 == 6;
   if (plan.round_trips) plan.lease_clients = world.between(4, 10);
+  if (seed % 16 == 12 || seed % 32 == 18) {
+    plan.lease_clients = world.between(4, 10);
+    for (uint64_t i = 0; i < plan.voters; ++i)
+      (*cluster)[i].config.options.lease_checkpoint_ms =
+          world.chance(80) ? world.between(15, 60) : 0;
+  }
   return plan;
 }
 

@@ -24,6 +24,8 @@ bool is_housekeeping(const Command& command) {
 Status AccessCheck::run(const auth::Rules& rules, const DecodedCommand& decoded, Status* refusal) {
   // The leader has checked it, and it has no effect if the rules have changed since.
   if (std::holds_alternative<CatalogChange>(decoded.command)) return Status();
+  // Only the leader makes it, and it has checked the keep-alive.
+  if (std::holds_alternative<LeaseCheckpoint>(decoded.command)) return Status();
   if (decoded.caller.user == 0 && is_housekeeping(decoded.command)) return Status();
   const Result<const auth::User*> user = rules.authenticate(decoded.caller);
   *refusal = user ? check_command(rules, **user, decoded) : user.status();

@@ -1,5 +1,6 @@
 #include "kv/apply/leases.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include <fmt/format.h>
@@ -18,10 +19,6 @@ constexpr uint64_t kKeysReadBytesMax = 1 << 20;
 constexpr uint64_t kSharedFraction = 8;
 // A user who cannot write has no use for many leases, and gets this fraction of the free ones.
 constexpr uint64_t kNonWriterFraction = 256;
-
-LeaseChange to_change(uint64_t id, const LeaseRecord& lease) {
-  return {id, lease.generation, lease.ttl_ms, lease.ending, lease.owner, lease.shared};
-}
 
 Status too_many(uint64_t leases_max) {
   return Status(
@@ -43,6 +40,8 @@ WriteOp erase(std::string key) {
 Status Leases::load(View& view) {
   leases_.clear();
   counts_.clear();
+  starts_.clear();
+  time_ms_ = 0;
   roll_back();
   const Status scanned = scan_system(view, kLeasePrefix, [this](Bytes key, Bytes value) {
     const auto id = parse_lease_key(key);
@@ -50,9 +49,13 @@ Status Leases::load(View& view) {
     if (id && record) insert(*id, *record);
     return record ? id.status() : record.status();
   });
-  changes_ = {true, {}};
-  for (const auto& [id, lease] : leases_) changes_.changes.push_back(to_change(id, lease));
-  return scanned;
+  const Status times = scan_system(view, kLeaseTimePrefix, [this](Bytes key, Bytes value) {
+    const Result<LeaseTime> time = decode_lease_time(key, value);
+    if (time) (time->id == 0 ? time_ms_ : starts_[time->id]) = time->time_ms;
+    return time.status();
+  });
+  note_all();
+  return scanned.ok() ? times : scanned;
 }
 
 const LeaseRecord* Leases::find(uint64_t id) const {
@@ -89,6 +92,12 @@ void Leases::insert(uint64_t id, const LeaseRecord& lease) {
 void Leases::forget(uint64_t id) {
   const auto lease = leases_.extract(id);
   if (lease && --counts_[lease.mapped().owner] == 0) counts_.erase(lease.mapped().owner);
+  starts_.erase(id);
+}
+
+void Leases::erase_records(uint64_t id, std::vector<WriteOp>* ops) const {
+  ops->push_back(erase(lease_key(id)));
+  if (starts_.contains(id)) ops->push_back(erase(lease_time_key(id)));
 }
 
 Status Leases::grant(const LeaseGrant& grant, uint64_t generation, uint64_t owner,
@@ -113,8 +122,8 @@ void Leases::add(uint64_t id, const LeaseRecord& lease, std::vector<WriteOp>* op
 
 void Leases::remove(uint64_t id, std::vector<WriteOp>* ops) {
   if (find(id) == nullptr) return;
+  erase_records(id, ops);
   forget(id);
-  ops->push_back(erase(lease_key(id)));
   note({id, 0, 0, false});
 }
 
@@ -127,6 +136,30 @@ void Leases::mark_ending(uint64_t id, std::vector<WriteOp>* ops) {
   }
   // Report it every time, because the command must be repeated.
   note(to_change(id, it->second));
+}
+
+Status Leases::record(const LeaseCheckpoint& checkpoint, uint64_t term, std::vector<WriteOp>* ops) {
+  // A leader in between may have counted less time, or acknowledged keep-alives without a record.
+  if (checkpoint.term != term) return {Code::kConflict, "the checkpoint is from an earlier term"};
+  time_ms_ = std::max(time_ms_, checkpoint.time_ms);
+  const std::string now = encode_lease_time(time_ms_);
+  ops->push_back(put(lease_time_key(0), now));
+  for (const LeaseRef& ref : checkpoint.leases) {
+    const LeaseRecord* lease = find(ref.id);
+    if (lease == nullptr || lease->generation != ref.generation || lease->ending) continue;
+    starts_[ref.id] = time_ms_;
+    ops->push_back(put(lease_time_key(ref.id), now));
+    note(to_change(ref.id, *lease));
+  }
+  return Status();
+}
+
+void Leases::drop_checkpoints(std::vector<WriteOp>* ops) {
+  if (starts_.empty()) return;
+  starts_.clear();
+  ops->push_back({WriteOp::Kind::kDeleteRange, kTableSystem, lease_time_key(1),
+                  sdk::end_of_prefix(kLeaseTimePrefix)});
+  note_all();
 }
 
 Status Leases::attach(const Op& op, uint64_t revision, Record* record, std::vector<WriteOp>* ops) {
@@ -152,7 +185,7 @@ void Leases::detach(Bytes key, const Record& record, std::vector<WriteOp>* ops) 
   if (record.lease == 0) return;
   ops->push_back(erase(lease_index_key(record.lease, key)));
   if (!is_private_lease(record.lease)) return;
-  ops->push_back(erase(lease_key(record.lease)));
+  erase_records(record.lease, ops);
   pending_.push_back({record.lease, 0, 0, false});
   removed_++;
 }
@@ -174,6 +207,7 @@ void Leases::roll_back() {
 }
 
 LeaseChanges Leases::take_changes() {
+  changes_.time_ms = time_ms_;
   return std::exchange(changes_, {});
 }
 
@@ -209,13 +243,20 @@ Result<LeaseKeys> read_lease_keys(View& view, uint64_t id, Bytes after, uint64_t
   return out;
 }
 
+LeaseChange Leases::to_change(uint64_t id, const LeaseRecord& lease) const {
+  LeaseChange change{id, lease.generation, lease.ttl_ms, lease.ending, lease.owner, lease.shared};
+  if (const auto start = starts_.find(id); start != starts_.end()) change.start_ms = start->second;
+  return change;
+}
+
 void Leases::note(const LeaseChange& change) {
-  if (changes_.changes.size() >= leases_.size() + kChangesSlack) {
-    changes_ = {true, {}};
-    for (const auto& [id, lease] : leases_) changes_.changes.push_back(to_change(id, lease));
-    return;
-  }
+  if (changes_.changes.size() >= leases_.size() + kChangesSlack) return note_all();
   changes_.changes.push_back(change);
+}
+
+void Leases::note_all() {
+  changes_ = {true, {}};
+  for (const auto& [id, lease] : leases_) changes_.changes.push_back(to_change(id, lease));
 }
 
 }  // namespace kvstore::kv

@@ -17,6 +17,7 @@ namespace kvstore::kv {
 struct LeaseChanges {
   bool reset = false;  // `changes` lists all leases and replaces earlier information
   std::vector<LeaseChange> changes;
+  uint64_t time_ms = 0;  // the lease time; see LeaseCheckpoint
 };
 
 // Mirrors the "lease/" records of the store.  Every function that changes leases appends its store
@@ -51,6 +52,10 @@ class Leases {
   void remove(uint64_t id, std::vector<WriteOp>* ops);
   // Marks a lease that still has keys as ending, so that it accepts no new ones.
   void mark_ending(uint64_t id, std::vector<WriteOp>* ops);
+  // Applies a checkpoint from an entry of `term`.
+  Status record(const LeaseCheckpoint& checkpoint, uint64_t term, std::vector<WriteOp>* ops);
+  // Discards all checkpoints, so that every lease has its full TTL again.
+  void drop_checkpoints(std::vector<WriteOp>* ops);
 
   // ---- transactional changes: applied by commit(), discarded by roll_back() Attaches the key to
   // the lease or TTL given in `op`, and sets both fields in *record.  Returns NOT_FOUND if the
@@ -67,11 +72,16 @@ class Leases {
   Status check_room() const;
   void insert(uint64_t id, const LeaseRecord& lease);
   void forget(uint64_t id);
+  void erase_records(uint64_t id, std::vector<WriteOp>* ops) const;
+  LeaseChange to_change(uint64_t id, const LeaseRecord& lease) const;
   void note(const LeaseChange& change);
+  void note_all();
 
   const uint64_t leases_max_;
   std::unordered_map<uint64_t, LeaseRecord> leases_;
   std::unordered_map<uint64_t, uint64_t> counts_;  // of leases_, by owner
+  std::unordered_map<uint64_t, uint64_t> starts_;  // LeaseChange::start_ms, by id
+  uint64_t time_ms_ = 0;
   Holder holder_;
   LeaseChanges changes_;
   // Private leases created and removed by the current transaction.

@@ -7,6 +7,7 @@
 #include "kv/mirror/event_log.hpp"
 #include "kv/mirror/state.hpp"
 #include "kv/range.hpp"
+#include "kv/records/lease_records.hpp"
 #include "kv/records/system_records.hpp"
 
 namespace kvstore::kv {
@@ -37,6 +38,8 @@ Status renew_state(Store* store, const Renewal& renewal, const AppliedMark& mark
   add(kDelete, kMirrorKey);
   add(kDelete, kEventBoundsKey);
   add(kDeleteRange, kEventPrefix, sdk::end_of_prefix(kEventPrefix));
+  // The lost writes may include keep-alives.
+  add(kDeleteRange, kLeaseTimePrefix, sdk::end_of_prefix(kLeaseTimePrefix));
   // A host-only node may have later rules of the old cluster, and would keep them.
   if (rules->revision != 0) {
     rules->revision += kRevisionGap;

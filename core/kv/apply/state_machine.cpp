@@ -369,6 +369,8 @@ Status StateMachine::Impl::execute(size_t i, const LogEntry& entry, uint64_t now
     change_alarm(*alarm, result);
   } else if (auto* end = std::get_if<LeaseEnd>(&command)) {
     if (Status s = lease_revoker.run(*end, result); !s.ok()) return s;
+  } else if (auto* checkpoint = std::get_if<LeaseCheckpoint>(&command)) {
+    result->set_status(leases.record(*checkpoint, entry.term, &batch.ops()));
   } else if (auto* raise = std::get_if<RaiseLevel>(&command)) {
     if (raise->level > batch.feature_level()) batch.raise_feature_level(raise->level);
     if (raise->level >= kEtcdLevel && machine.revision == 0) machine.revision = 1;
@@ -387,7 +389,7 @@ Status StateMachine::Impl::execute(size_t i, const LogEntry& entry, uint64_t now
         *step, {entry.term, entry.index, now_ms, p.decoded.unix_time_ms, step->session_secret},
         result);
   } else {
-    static_assert(std::variant_size_v<Command> == 16);  // Checkpoint: nothing to do
+    static_assert(std::variant_size_v<Command> == 17);  // Checkpoint: nothing to do
   }
   if (const Bytes prefix = event_prefix_of(command);
       !prefix.empty() && batch.feature_level() >= kMirrorLevel)

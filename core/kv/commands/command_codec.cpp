@@ -38,7 +38,8 @@ enum : uint8_t {
   kAlarmChange = 20,
   kSharedLeaseGrant = 21,
   kPartCheckpoint = 22,
-  kEmptyStoreQuota = 23
+  kEmptyStoreQuota = 23,
+  kLeaseCheckpoint = 24
 };
 
 constexpr uint32_t kKnownFlags =
@@ -145,8 +146,17 @@ struct Writer {
   }
   void operator()(const LeaseEnd& end) {
     e.u8(kLeaseEnd);
-    e.varint(end.leases.size());
-    for (const LeaseRef& lease : end.leases) {
+    put_leases(end.leases);
+  }
+  void operator()(const LeaseCheckpoint& checkpoint) {
+    e.u8(kLeaseCheckpoint);
+    e.varint(checkpoint.term);
+    e.varint(checkpoint.time_ms);
+    put_leases(checkpoint.leases);
+  }
+  void put_leases(const std::vector<LeaseRef>& leases) {
+    e.varint(leases.size());
+    for (const LeaseRef& lease : leases) {
       e.varint(lease.id);
       e.varint(lease.generation);
     }
@@ -495,6 +505,9 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
       break;
     case kLeaseEnd:
       out.command = reader.lease_end();
+      break;
+    case kLeaseCheckpoint:
+      out.command = LeaseCheckpoint{d.varint(), d.varint(), reader.lease_end().leases};
       break;
     case kRaiseLevel:
       out.command = RaiseLevel{d.u32()};

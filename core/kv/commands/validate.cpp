@@ -172,6 +172,7 @@ uint32_t required_level(const Command& command) {
   if (const auto* compact = std::get_if<Compact>(&command))
     return compact->watchable ? kEtcdLevel : kFeatureLevelMin;
   if (std::holds_alternative<AlarmChange>(command)) return kAlarmsLevel;
+  if (std::holds_alternative<LeaseCheckpoint>(command)) return kLeaseCheckpointLevel;
   if (const auto* checkpoint = std::get_if<Checkpoint>(&command))
     return checkpoint->part_bytes != 0 ? kRepairLevel : kFeatureLevelMin;
   if (const auto* grant = std::get_if<LeaseGrant>(&command)) {

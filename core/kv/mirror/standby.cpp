@@ -31,9 +31,10 @@ Status Standby::check(const Command& command) const {
   } else if (std::holds_alternative<NamespaceChange>(command)) {
     is_allowed = state_->peer.own_rules;
   } else {
-    static_assert(std::variant_size_v<Command> == 16, "may a standby run the new command?");
+    static_assert(std::variant_size_v<Command> == 17, "may a standby run the new command?");
     is_allowed = !std::holds_alternative<LeaseGrant>(command) &&
                  !std::holds_alternative<LeaseEnd>(command) &&
+                 !std::holds_alternative<LeaseCheckpoint>(command) &&
                  !std::holds_alternative<BumpRevision>(command);
   }
   return is_allowed ? Status() : state_->check_writable();
@@ -79,6 +80,8 @@ Status Standby::take(const Step& step, const MirrorEntry& entry, CommandResult* 
     // The source may have executed requests that never arrived here.
     parts_.requests.drop_up_to(machine.revision - 1, &parts_.batch.ops());
   }
+  // The holders will renew their leases in the other cluster.
+  if (!next->is_primary()) parts_.leases.drop_checkpoints(&parts_.batch.ops());
   write(std::move(*next));
   result->succeeded = true;
   return Status();

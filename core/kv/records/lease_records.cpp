@@ -7,6 +7,7 @@ namespace kvstore::kv {
 namespace {
 
 constexpr uint8_t kLeaseFormat = 1;
+constexpr uint8_t kLeaseTimeFormat = 1;
 constexpr uint8_t kEnding = 1, kOwned = 2, kShared = 4;
 constexpr int kNumberBits = 16;  // enough for kTxnChangesMax
 
@@ -59,6 +60,29 @@ Result<LeaseRecord> decode_lease(Bytes bytes) {
   if (record.ttl_ms < kTtlMsMin || record.ttl_ms > kLeaseTtlMsMax || record.generation == 0)
     return corrupt("lease: invalid values");
   return record;
+}
+
+std::string lease_time_key(uint64_t id) {
+  std::string key(kLeaseTimePrefix);
+  append_be64(&key, id);
+  return key;
+}
+
+std::string encode_lease_time(uint64_t time_ms) {
+  std::string out;
+  Encoder e(&out);
+  e.u8(kLeaseTimeFormat);
+  e.varint(time_ms);
+  return out;
+}
+
+Result<LeaseTime> decode_lease_time(Bytes key, Bytes value) {
+  Decoder d(value);
+  if (d.u8() != kLeaseTimeFormat) return corrupt("lease time: unknown format");
+  const uint64_t time_ms = d.varint();
+  if (!d.done() || key.size() != kLeaseTimePrefix.size() + sizeof(uint64_t))
+    return corrupt("lease time: malformed");
+  return LeaseTime{read_be64(key.data() + kLeaseTimePrefix.size()), time_ms};
 }
 
 std::string lease_keys_begin(uint64_t id) {

@@ -39,6 +39,17 @@ Result<uint64_t> parse_lease_key(Bytes key);
 std::string encode_lease(const LeaseRecord& record);
 Result<LeaseRecord> decode_lease(Bytes bytes);
 
+// Key "clock/" + be64(id): the lease time at which the TTL of a lease began.  For the id 0: the
+// current lease time.  See LeaseCheckpoint.
+struct LeaseTime {
+  uint64_t id = 0;
+  uint64_t time_ms = 0;
+};
+inline constexpr Bytes kLeaseTimePrefix = "clock/";
+std::string lease_time_key(uint64_t id);
+std::string encode_lease_time(uint64_t time_ms);
+Result<LeaseTime> decode_lease_time(Bytes key, Bytes value);
+
 // Key "leasekey/" + be64(id) + the user's key, with an empty value: the keys of a lease.
 inline constexpr Bytes kLeaseIndexPrefix = "leasekey/";
 std::string lease_keys_begin(uint64_t id);

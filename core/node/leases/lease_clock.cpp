@@ -81,6 +81,13 @@ void LeaseClock::restart(bool is_paused) {
   look_at_all();
 }
 
+void LeaseClock::set_elapsed(uint64_t id, uint64_t elapsed_ms) {
+  Entry& entry = leases_.at(id);
+  const uint64_t remaining_ms = entry.ttl_ms - std::min(elapsed_ms, entry.ttl_ms);
+  entry.deadline_ms = std::min(entry.deadline_ms, full_time(remaining_ms));
+  look_at(id, entry);
+}
+
 std::vector<kv::LeaseRef> LeaseClock::take_due(size_t max) {
   std::vector<kv::LeaseRef> due;
   while (due.size() < max && !looks_.empty() && looks_.front().at_ms <= clock_ms_) {

@@ -41,6 +41,10 @@ class LeaseClock {
   void begin_leading();
   // Resets every lease to its full TTL. On a standby, the clock then stands still.
   void restart(bool is_paused);
+  // Leaves a lease only what remains of its TTL after `elapsed_ms`.
+  void set_elapsed(uint64_t id, uint64_t elapsed_ms);
+  // The time that advance() has counted.
+  uint64_t counted_ms() const { return clock_ms_; }
 
   // Returns up to `max` leases that have expired or are partly deleted. They can no longer be
   // renewed, unless end_not_proposed() reports that their LeaseEnd is in no log.

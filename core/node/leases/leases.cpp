@@ -70,6 +70,7 @@ Leases::Leases(Context& ctx, Proposer& proposer, LeaderCheck& leader, Forwarder&
 void Leases::on_applied(const kv::LeaseChanges& changes) {
   clock_.advance(ctx_.now_ms());
   clock_.apply(changes);
+  checkpoints_.on_applied(changes);
   // The holders may have renewed their leases in the other cluster until now.
   const kv::MirrorStatePtr& role = ctx_.applied().mirror;
   if (role == nullptr || std::exchange(role_version_, role->version) == role->version) return;
@@ -92,6 +93,7 @@ void Leases::expire(uint64_t now_ms) {
   if (!ctx_.leads() || !ctx_.raft().leader_ready() || ctx_.draining() || !writable_.ok()) return;
   // An expiry must not follow a promotion in the log that the clock does not know yet.
   if (proposer_.may_change_role()) return;
+  checkpoints_.propose_due(now_ms);
   expire_orphans();
   while (ends_in_flight_ < kEndsInFlightMax) {
     std::vector<kv::LeaseRef> due = clock_.take_due(kv::kLeaseEndMax);
@@ -251,6 +253,7 @@ void Leases::confirm_leading(ControlPtr control, Serve serve) {
   leader_.confirm(std::move(control), [this, serve](ControlPtr call) {
     maybe_begin_leading();
     clock_.advance(ctx_.now_ms());
+    checkpoints_.resume();
     (this->*serve)(std::move(call));
   });
 }
@@ -326,8 +329,15 @@ void Leases::renew(ControlPtr control) {
   if (status.ok() && !clock_.renew(*id)) status = kv::lease_not_found(*id);
   if (!status.ok()) return reject(std::move(control), status);
   ++ctx_.counters().lease_keepalives;
-  control->finish(Code::kOk, {},
-                  ordered_json{{"id", *id}, {"ttl_ms", clock_.find(*id)->ttl_ms}}.dump());
+  std::string response = ordered_json{{"id", *id}, {"ttl_ms", clock_.find(*id)->ttl_ms}}.dump();
+  const std::optional<kv::LeaseCheckpoint> checkpoint = checkpoints_.for_renewal(*id);
+  if (!checkpoint) return control->finish(Code::kOk, {}, std::move(response));
+  auto done = [this, response](ControlPtr call, const ProposalOutcome& outcome) {
+    if (outcome.code == Code::kOk) return call->finish(Code::kOk, {}, response);
+    if (outcome.code == Code::kConflict) return forwarder_.redirect(std::move(call));
+    proposer_.fail_or_redirect(std::move(call), outcome);
+  };
+  proposer_.propose_for(std::move(control), *checkpoint, std::move(done));
 }
 
 void Leases::serve_list(ControlPtr control) {

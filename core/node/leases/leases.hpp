@@ -2,7 +2,8 @@
 //
 // A keep-alive is acknowledged after a read round. The round proves that this node was still the
 // leader after the request arrived. Any later leader therefore restarts the full TTL after that
-// point, and any LeaseEnd proposed earlier has been applied.
+// point, and any LeaseEnd proposed earlier has been applied. LeaseCheckpoints adds a log entry
+// for long TTLs.
 #pragma once
 
 #include <cstdint>
@@ -10,6 +11,7 @@
 #include <vector>
 
 #include "node/context.hpp"
+#include "node/leases/lease_checkpoints.hpp"
 #include "node/leases/lease_clock.hpp"
 #include "node/requests/forwarder.hpp"
 #include "node/requests/held_calls.hpp"
@@ -75,6 +77,7 @@ class Leases {
   HeldCalls& held_;
 
   LeaseClock clock_;
+  LeaseCheckpoints checkpoints_{ctx_, proposer_, clock_};
   raft::Term led_in_;        // the term in which clock_ started
   uint64_t rules_seen_ = 0;  // the revision of the rules at the last expire_orphans() in this term
   uint64_t ends_in_flight_ = 0;

@@ -18,6 +18,7 @@
 #include "kv/mirror/event_log.hpp"
 #include "kv/mirror/state.hpp"
 #include "kv/records/catalog_record.hpp"
+#include "kv/records/lease_records.hpp"
 #include "kv/records/namespace_records.hpp"
 #include "kv/records/system_records.hpp"
 #include "migration/format1.hpp"
@@ -212,7 +213,8 @@ bool is_omitted(const RestoreFile& file, const wire::SnapshotPair& pair) {
   if (pair.table != kv::kTableSystem) return false;
   // The catalog lists replicas of the old cluster, and only the catalog can change a store's quota.
   if (pair.key == kv::kCatalogKey || pair.key == kv::kStoreUsageKey) return true;
-  if (pair.key == kv::kAlarmsKey) return true;  // they concern the old cluster
+  if (pair.key == kv::kAlarmsKey) return true;                  // they concern the old cluster
+  if (pair.key.starts_with(kv::kLeaseTimePrefix)) return true;  // later keep-alives are missing
   // The copy of a standby is a primary, and no mirror follows it yet.
   if (pair.key == kv::kMirrorKey || pair.key == kv::kLineageKey ||
       pair.key == kv::kEventBoundsKey || pair.key.starts_with(kv::kEventPrefix))

@@ -69,7 +69,8 @@ std::vector<std::string> sample_commands() {
         Command(Compact{7, 1, true}), Command(LeaseGrant{300, 5000}),
         Command(LeaseEnd{{{300, 7}, {private_lease_id(9, 1), 0}}}), Command(LeaseEnd{}),
         Command(RaiseLevel{3}), Command(BumpRevision{1'000'000}), Command(identified_txn()),
-        Command(revision_txn()), Command(MirrorCommand{"step", "secret"})})
+        Command(revision_txn()), Command(MirrorCommand{"step", "secret"}),
+        Command(LeaseCheckpoint{3, 5000, {{300, 7}}})})
     out.push_back(encode_command(command));
   out.push_back(encode_command(auth::Change{3, {{"k", "v"}}, {"d"}}, {1, 2, 3, 4}));
   stamp_unix_time(&out.emplace_back(encode_command(sample_txn())), 1'800'000'000'000);

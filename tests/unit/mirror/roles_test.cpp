@@ -125,6 +125,23 @@ TEST_CASE_FIXTURE(Pair, "a switch and its reverse keep revisions, leases and sto
   CHECK(a.run(LeaseEnd{{{7, 0}}}).revision == 5);
 }
 
+TEST_CASE_FIXTURE(Pair, "a lease checkpoint counts only in its term, and until a switch") {
+  const auto stored_lease = [](Site& site) {
+    site.reopen();
+    return site.machine->take_lease_changes().changes.at(0);
+  };
+  const LeaseRef lease{7, stored_lease(a).generation};
+  CHECK(a.run(LeaseCheckpoint{2, 900, {lease}}).code == Code::kConflict);
+  a.must(LeaseCheckpoint{1, 500, {{7, lease.generation + 1}}});
+  CHECK(stored_lease(a).start_ms == 0);
+  a.must(LeaseCheckpoint{1, 400, {lease}});
+  CHECK(stored_lease(a).start_ms == 500);
+  b.switch_from(a);
+  CHECK(a.run(LeaseCheckpoint{1, 600, {lease}}).reason == Reason::kStandby);
+  CHECK(stored_lease(a).start_ms == 0);
+  CHECK(stored_lease(b).start_ms == 0);
+}
+
 TEST_CASE_FIXTURE(Pair, "a failover reuses no revision and executes no old request") {
   a.must(put_once("copied", 2));
   b.catch_up(a);
