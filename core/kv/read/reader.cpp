@@ -170,7 +170,7 @@ Result<ScanResult> count_items(View& view, uint64_t at, const KeyInterval& inter
     return take(walked.key, walked.version != nullptr, walked.read_bytes);
   };
   const ScanOptions options{kTableUser, interval.lower, interval.upper, reverse, true};
-  const uint32_t flags = kOpKeysOnly | (reverse ? kOpReverse : 0);
+  const uint32_t flags = kOpKeysOnly | kOpCountOnly | (reverse ? kOpReverse : 0);
   Status s = at == 0 ? view.scan(options, take_newest)
                      : walk_versions(view, interval, at, flags, 0, take_past);
   if (!s.ok()) return s;

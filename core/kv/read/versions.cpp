@@ -170,7 +170,7 @@ Status scan_records(View& view, const KeyInterval& interval, uint32_t flags, uin
 Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, uint32_t flags,
                      uint64_t expected, FunctionRef<bool(const WalkedKey&)> visit) {
   if (interval.empty()) return Status();
-  const bool reverse = (flags & kOpReverse) != 0;
+  const bool reverse = (flags & kOpReverse) != 0, only_counts = (flags & kOpCountOnly) != 0;
   DeletedKeys deleted;
   if (Status s = deleted.open(view, interval, reverse); !s.ok()) return s;
   VersionFinder versions(&view);
@@ -184,7 +184,7 @@ Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, uint3
     };
     const bool was_deleted = !deleted.at_end() && deleted.key() == key;
     Status found(Code::kNotFound);
-    if (newest != nullptr && newest->mod_revision <= at) {
+    if (newest != nullptr && (only_counts ? newest->create_revision : newest->mod_revision) <= at) {
       deliver(*newest);
       found = Status();
     } else if (newest != nullptr && newest->create_revision <= at) {

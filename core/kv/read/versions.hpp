@@ -60,7 +60,8 @@ struct WalkedKey {
 };
 
 // Visits every existing or deleted key in the interval with its version at `at`, in key order or
-// reversed.  Uses bounded memory.  The other arguments are as for scan_records().
+// reversed.  Uses bounded memory.  The other arguments are as for scan_records().  With
+// kOpCountOnly, a key that existed at `at` may come with a later version.
 Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, uint32_t flags,
                      uint64_t expected, FunctionRef<bool(const WalkedKey&)> visit);
 
