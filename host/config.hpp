@@ -127,6 +127,19 @@ struct LeasesConfig {
   uint64_t checkpoint_ms = 0;
 };
 
+struct RateLimitConfig {
+  std::string user, role, address, keyspace;
+  uint64_t calls_per_second = 0;
+  uint64_t bytes_per_second = 0;
+};
+
+struct LoadConfig {
+  uint64_t slow_ms = 100;
+  bool log_slow = false;
+  uint64_t prefix_depth = 2;
+  std::vector<RateLimitConfig> limits;
+};
+
 // The sources of keys, see key_source.hpp.  Empty: none.
 struct EncryptionConfig {
   std::string key;
@@ -175,6 +188,7 @@ struct Config {
   MembershipConfig membership;
   IntegrityConfig integrity;
   LeasesConfig leases;
+  LoadConfig load;
 
   // One-line warnings for the operator about settings that are valid but need attention.
   std::vector<std::string> warnings;

@@ -4,6 +4,8 @@
 
 #include <kvstore/sdk/text/keyspace_name.hpp>
 
+#include <arpa/inet.h>
+
 #include "host/json_check.hpp"
 #include "host/key_source.hpp"
 #include "host/log_levels.hpp"
@@ -14,6 +16,19 @@ namespace {
 Status check_address(const std::string& pointer, const std::string& text) {
   Result<sdk::HostPort> parsed = parse_address(text);
   return parsed ? Status() : bad(pointer, parsed.status().message());
+}
+
+// Clients' addresses are compared as text, so only the canonical form can match.
+Status check_client_address(const std::string& pointer, const std::string& text) {
+  const int family = text.find('.') != text.npos ? AF_INET : AF_INET6;
+  in6_addr parsed{};
+  char canonical[INET6_ADDRSTRLEN] = "";
+  if (inet_pton(family, text.c_str(), &parsed) == 1)
+    inet_ntop(family, &parsed, canonical, sizeof canonical);
+  if (text == canonical) return Status();
+  return bad(pointer, Json(text).dump() +
+                          " is not an IP address in its shortest form; use one such as 10.0.0.17 "
+                          "or fd00::17, without a port or a mask");
 }
 
 bool is_unix_socket(const std::string& address) {
@@ -157,6 +172,10 @@ Status check_each(const Config& c) {
     if (Status s = check_advertised(pointer + "/advertise", c.apis[i].advertise); !s.ok()) return s;
   }
   if (Status s = check_key_sources(c.encryption); !s.ok()) return s;
+  for (size_t i = 0; i < c.load.limits.size(); ++i) {
+    const std::string pointer = "/load/limits/" + std::to_string(i) + "/address";
+    if (Status s = check_client_address(pointer, c.load.limits[i].address); !s.ok()) return s;
+  }
   Result<LogLevels> levels = parse_log_levels(c.log_level);
   return levels ? Status() : bad("/log_level", levels.status().message());
 }

@@ -23,7 +23,7 @@ namespace kvstore::host {
   }
 
 KVS_CONFIG_FIELDS(for_each_section, Config, tls, raft, audit, auth, state_sync, limits, snapshot,
-                  encryption, history, membership, integrity, leases)
+                  encryption, history, membership, integrity, leases, load)
 
 KVS_CONFIG_FIELDS(for_each_key, Config, format, node_id, cluster_name, zone, leader_zones,
                   compatibility, bind_address, advertise_address, metrics_address, data_dir,
@@ -69,5 +69,20 @@ KVS_CONFIG_FIELDS(for_each_key, MembershipConfig, admit, replace_ms, remove_sile
 KVS_CONFIG_FIELDS(for_each_key, IntegrityConfig, mode, interval_ms)
 
 KVS_CONFIG_FIELDS(for_each_key, LeasesConfig, checkpoint_ms)
+
+KVS_CONFIG_FIELDS(for_each_key, LoadConfig, slow_ms, log_slow, prefix_depth, limits)
+
+KVS_CONFIG_FIELDS(for_each_key, RateLimitConfig, user, role, address, keyspace, calls_per_second,
+                  bytes_per_second)
+
+// For nlohmann_json, which converts the list of limits with them.
+template <typename Document>
+void from_json(const Document& object, RateLimitConfig& limit) {
+  for_each_key(limit, [&](const char* key, auto& member) { member = object.value(key, member); });
+}
+template <typename Document>
+void to_json(Document& object, const RateLimitConfig& limit) {
+  for_each_key(limit, [&](const char* key, const auto& member) { object[key] = member; });
+}
 
 }  // namespace kvstore::host

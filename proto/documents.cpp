@@ -34,6 +34,8 @@ Document single_value(const Message& message, const Field* field) {
   switch (field->type()) {
     case Field::TYPE_UINT64:
       return access.GetUInt64(message, field);
+    case Field::TYPE_DOUBLE:
+      return access.GetDouble(message, field);
     case Field::TYPE_BOOL:
       return access.GetBool(message, field);
     case Field::TYPE_STRING:
@@ -108,6 +110,10 @@ void set_scalar(const Slot& slot, const std::string& name, const Document& value
     expect(value.is_number_unsigned(), path, "must be a non-negative integer");
     return access.SetUInt64(message, field, value.get<uint64_t>());
   }
+  if (field->type() == Field::TYPE_DOUBLE) {
+    expect(value.is_number(), path, "must be a number");
+    return access.SetDouble(message, field, value.get<double>());
+  }
   if (field->type() == Field::TYPE_BOOL) {
     expect(value.is_boolean(), path, "must be true or false");
     return access.SetBool(message, field, value.get<bool>());
@@ -170,6 +176,7 @@ Document to_document(const Message& message) {
     const Field* field = message.GetDescriptor()->field(i);
     const std::string& name = name_of(field);
     if (name == "header" || name == "value_omitted") continue;  // an omitted value is null
+    if (field->has_optional_keyword() && !access.HasField(message, field)) continue;
     if (field->is_repeated()) {
       out[name] = repeated_value(message, field);
     } else if (is_key(name)) {

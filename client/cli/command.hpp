@@ -131,6 +131,7 @@ void add_lock_command(CLI::App& app, Options& options);
 void add_cluster_commands(CLI::App& app, Options& options);
 void add_keyspace_commands(CLI::App& app, Options& options);  // after add_cluster_commands()
 void add_recovery_commands(CLI::App& app, Options& options);  // after add_keyspace_commands()
+void add_top_command(CLI::App& app, Options& options);
 void add_level_commands(CLI::App& app, Options& options);
 void add_snapshot_commands(CLI::App& app, Options& options);
 void add_backup_commands(CLI::App& app, Options& options);

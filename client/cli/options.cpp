@@ -249,6 +249,7 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   add_cluster_commands(app, options);
   add_keyspace_commands(app, options);
   add_recovery_commands(app, options);
+  add_top_command(app, options);
   add_level_commands(app, options);
   add_snapshot_commands(app, options);
   add_backup_commands(app, options);

@@ -42,6 +42,7 @@ constexpr Route kRoutes[] = {
     {"DELETE", "/leases/*", "RevokeLease", "id"},
     {"GET", "/leases", "ListLeases"},
     {"GET", "/cluster/status", "ClusterStatus"},
+    {"GET", "/cluster/top", "Top"},
     {"POST", "/cluster/nodes", "AddNode"},
     {"DELETE", "/cluster/nodes/*", "RemoveNode", "node_id"},
     {"POST", "/cluster/leader", "TransferLeader"},

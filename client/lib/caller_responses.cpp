@@ -19,6 +19,11 @@ std::chrono::milliseconds pause_max_after(const Call& call, const Error& error) 
   return is_redirect || (call.is_urgent && !is_overloaded) ? kBackoffFirst : kBackoffLast;
 }
 
+std::chrono::seconds retry_after(const HttpResponse& response) {
+  return std::chrono::seconds(
+      sdk::parse_number<uint32_t>(response.header("Retry-After")).value_or(1));
+}
+
 }  // namespace
 
 Caller::Step Caller::conclude(const Call& call, Exchange exchange, Deadline sent,
@@ -164,11 +169,14 @@ Caller::Step Caller::handle_error_response(const Call& call, const HttpResponse&
   }
   progress.any_connected = true;
   if (failure.error.code == "not_found") shared_.cluster->note_success();
-  progress.keeps_connection = failure.error.code == "not_leader";
+  progress.keeps_connection =
+      failure.error.code == "not_leader" || failure.error.code == "rate_limited";
   const bool repeat = failure.retryable || (unknown && retries_unknown(call)) ||
                       follows_switch(call, response, failure.error, progress) ||
                       (progress.is_persistent && awaits_credential(shared_, failure.error));
-  if (!repeat) {
+  const bool is_hopeless = failure.error.code == "rate_limited" && !progress.is_persistent &&
+                           Clock::now() + retry_after(response) > progress.deadline;
+  if (!repeat || is_hopeless) {
     progress.result = std::move(failure.error);
     return Step::kFinished;
   }

@@ -410,6 +410,10 @@ Result<std::string> Client::raise_feature_level() {
   return std::move(response->http.body);
 }
 
+Result<std::string> Client::top_json(const std::string& sort) {
+  return request_json("GET", kApi + "/cluster/top?sort=" + percent_encode(sort), {});
+}
+
 Result<Health> Client::health() {
   Call call = read_call(kApi + "/health");
   call.accepted_status = 503;

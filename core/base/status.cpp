@@ -126,6 +126,8 @@ std::string_view reason_json(Reason reason) {
       return R"({"code":"corrupt_alarm"})";
     case Reason::kNotEmpty:
       return R"({"code":"not_empty"})";
+    case Reason::kRateLimited:
+      return R"({"code":"rate_limited"})";
     case Reason::kNone:
     case Reason::kTooManyLeases:
     case Reason::kMarkedDamaged:

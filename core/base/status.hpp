@@ -88,6 +88,7 @@ enum class Reason : uint8_t {
   kCorruptAlarm = 37,        // UNSUPPORTED: a write while the alarm CORRUPT is active
   kContradicted = 38,        // CORRUPT: the leader lacks an entry that this node has committed
   kNotEmpty = 39,            // CONFLICT: the keyspace to delete has keys, or may have some
+  kRateLimited = 40,         // BUSY: the client has exceeded load.limits
 };
 
 // Returns the document that reports a reason to API plugins, such as {"code":"too_stale"}.  It is

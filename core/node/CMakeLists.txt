@@ -14,6 +14,6 @@ kvs_library(kvstore_node
           requests/disk_reserve.cpp requests/forward_table.cpp requests/forwarder.cpp requests/held_calls.cpp
           requests/leader_check.cpp requests/level_check.cpp requests/log_clock.cpp
           requests/proposal_table.cpp requests/proposer.cpp requests/quota.cpp requests/router.cpp
-          status/health.cpp status/member_stats.cpp status/recent_events.cpp status/status_report.cpp
+          status/health.cpp status/load_survey.cpp status/member_stats.cpp status/recent_events.cpp status/status_report.cpp
   LINK kvstore_base kvstore_raft kvstore_wire kvstore_kv PCH json)
 target_link_libraries(kvstore_node PUBLIC nlohmann_json::nlohmann_json kvstore_sdk)  # of the SDK, only text/

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 
 #include <kvstore/sdk/text/base64.hpp>
 #include <kvstore/sdk/text/utf8.hpp>
@@ -11,10 +12,19 @@
 
 namespace kvstore::node {
 
+// Sets the member `name` if `bytes` is UTF-8, and `name`_base64 otherwise.
+inline void set_bytes(const std::string& name, std::string_view bytes,
+                      nlohmann::ordered_json* out) {
+  const bool is_text = sdk::is_utf8(bytes);
+  (*out)[is_text ? name : name + "_base64"] =
+      is_text ? std::string(bytes) : sdk::base64_encode(bytes);
+}
+
 // {"key": "..."} or {"key_base64": "..."}.
 inline nlohmann::ordered_json key_json(const std::string& key) {
-  if (sdk::is_utf8(key)) return {{"key", key}};
-  return {{"key_base64", sdk::base64_encode(key)}};
+  nlohmann::ordered_json out;
+  set_bytes("key", key, &out);
+  return out;
 }
 
 // Serializes a document that contains strings from other nodes, replacing invalid UTF-8.

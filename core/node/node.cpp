@@ -18,6 +18,8 @@ void Node::add_verbs() {
       {"stats.put", call_part<&Node::stats_, &MemberStats::put>},
       {"stats.get", call_part<&Node::stats_, &MemberStats::get>},
       {kOwnStatsVerb, call_part<&Node::stats_, &MemberStats::own>},
+      {"load.top", call_part<&Node::load_, &LoadSurvey::top>},
+      {kOwnLoadVerb, call_part<&Node::load_, &LoadSurvey::own>},
       {"cluster.transfer", call_part<&Node::transfer_, &LeadershipTransfer::transfer>},
       {"admin.snapshot", call_part<&Node::log_, &LogCompactor::snapshot>},
       {"admin.compact", call_part<&Node::history_, &HistoryCompactor::compact>},

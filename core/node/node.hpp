@@ -46,6 +46,7 @@
 #include "node/requests/proposer.hpp"
 #include "node/requests/router.hpp"
 #include "node/status/health.hpp"
+#include "node/status/load_survey.hpp"
 #include "node/status/member_stats.hpp"
 #include "node/status/recent_events.hpp"
 #include "node/status/status_report.hpp"
@@ -239,6 +240,7 @@ class Node {
   Health health_{ctx_, peers_, reserve_, reads_};
   StatusReport status_{ctx_, peers_, reserve_, health_, forwarder_};
   MemberStats stats_{ctx_, forwarder_};
+  LoadSurvey load_{ctx_, leader_check_, forwarder_};
   RecentEvents events_{ctx_};
   Router router_{ctx_, level_check_, proposer_, reads_, forwarder_, leader_check_};
 

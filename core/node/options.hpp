@@ -24,6 +24,8 @@ struct Options {
   std::function<bool()> awaits_first_catch_up = [] { return false; };
   // Returns true until all APIs of the process accept connections.
   std::function<bool()> is_starting = [] { return false; };
+  // Returns the response to kOwnLoadVerb.
+  std::function<std::string(Bytes sort)> report_load = [](Bytes) { return "{}"; };
   bool has_client_certificates = false;  // with which users can log in
   // The highest feature level that this node supports.  Tests lower it to run an older version.
   uint32_t feature_level_max = wire::kVersionMax;

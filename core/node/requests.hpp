@@ -25,6 +25,7 @@ struct ProposalOutcome {
   Committed committed = Committed::kNo;
   raft::LogId at;
   kv::CommandResult result;
+  uint64_t apply_ns = 0;  // the time to apply its batch; 0 if another node did that
 
   Status status() const { return {code, message, result.reason}; }
 };

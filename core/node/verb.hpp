@@ -76,6 +76,11 @@ struct Verb {
         audit(its_audit),
         arguments(its_arguments) {}
 
+  // Returns true if it may use a reserve when other requests have filled the queues.
+  constexpr bool is_urgent() const {
+    return effect == Effect::kRenewal || availability == Availability::kProbe || name == "load.top";
+  }
+
   Bytes name;
   Server server;
   Scope scope;

@@ -29,6 +29,8 @@ inline constexpr Verb kRows[] = {
 {"stats.put",           kGroup,   kLocal,  kRoot,     kChange,   kNormal, kNull, kSilent, kCommon},
 {"stats.get",           kGroup,   kLocal,  kUser,     kNone,     kEarly,  kCall, kRead,   kCommon},
 {"stats.own",           kGroup,   kPeer,   kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
+{"load.top",            kGroup,   kLeader, kMaintain, kNone,     kNormal, kCall, kRead,   kCommon},
+{"load.own",            kGroup,   kPeer,   kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
 // Maintenance
 {"cluster.transfer",    kGroup,   kLeader, kMaintain, kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"admin.snapshot",      kGroup,   kLocal,  kMaintain, kChange,   kNormal, kCall, kAdmin,  kCommon},

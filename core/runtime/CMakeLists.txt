@@ -18,6 +18,7 @@ kvs_library(kvstore_runtime
           keyspaces/copy_space.cpp keyspaces/disk_blame.cpp keyspaces/engine_router.cpp keyspaces/hosted_replica.cpp keyspaces/new_stores.cpp
           keyspaces/quarantine.cpp keyspaces/replica_files.cpp keyspaces/replica_set.cpp keyspaces/replica_set_damage.cpp
           keyspaces/replica_set_hosting.cpp keyspaces/shared_log.cpp keyspaces/shared_sender.cpp keyspaces/survivor.cpp
+          load/load_monitor.cpp load/rate_limiter.cpp load/request_meter.cpp load/usage_table.cpp
           peers/peer_authenticator.cpp peers/peer_metrics.cpp peers/transport_host.cpp
           repair/node_repair.cpp
           replica/apply_thread.cpp replica/etcd_metrics.cpp replica/log_thread.cpp

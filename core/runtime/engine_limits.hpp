@@ -71,11 +71,14 @@ struct EngineBudgets {
   explicit EngineBudgets(const EngineLimits& limits)
       : proposals(limits.proposals_max, limits.proposal_bytes_max),
         reads(limits.reads_max, UINT64_MAX),
+        urgent(limits.reads_max, UINT64_MAX),
         readers(limits.readers_max, UINT64_MAX),
         uploads(limits.uploads_max, UINT64_MAX),
         blobs(limits.blobs_max, UINT64_MAX) {}
 
-  Budget proposals, reads, readers, uploads, blobs;
+  Budget proposals, reads;
+  Budget urgent;  // for Verb::is_urgent() while `reads` is used up
+  Budget readers, uploads, blobs;
   // Uploads that count against limits.uploads_max and expect more chunks.
   struct OpenUploads {
     std::mutex mutex;

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -16,6 +17,7 @@
 #include "kv/store.hpp"
 #include "node/options.hpp"
 #include "runtime/engine_limits.hpp"
+#include "runtime/load_options.hpp"
 #include "seal/cipher.hpp"
 
 namespace kvstore::node::runtime {
@@ -83,6 +85,7 @@ struct ReplicaOptions {
   Options node;                                   // raft.id is filled in
   EngineLimits limits;
   AuthOptions auth;
+  std::shared_ptr<LoadOptions> load = std::make_shared<LoadOptions>();
   PluginUse log;
   PluginUse state;
   const kvs_metrics* metrics = nullptr;  // may be null

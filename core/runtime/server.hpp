@@ -34,6 +34,8 @@ class Server {
   Status update_keyring(const MasterKeys& master);
   // Replaces Options::history and ClusterOptions::membership. Call it after a successful start().
   void set_policies(const HistoryLimits& history, const MembershipPolicy& membership);
+  // They may be changed at any time.
+  LoadOptions* load_options() const { return options_.load.get(); }
   // Runs a verb on the raft thread, without an access check. Call it after start() has succeeded.
   void control(ControlPtr control);
   // Delivers a snapshot file of `default`, or of `salvaged_keyspace`, in pieces, under the same

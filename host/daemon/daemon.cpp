@@ -193,7 +193,8 @@ Result<CommandLine> read_command_line(const std::vector<std::string>& arguments)
 
 bool needs_restart(const std::string& key) {
   return key != "log_level" && key != "log_file" && !key.starts_with("encryption.") &&
-         !key.starts_with("history.") && !key.starts_with("membership.");
+         !key.starts_with("history.") && !key.starts_with("membership.") &&
+         !key.starts_with("load.");
 }
 
 // Reads the configuration again and applies the keys that need no restart.
@@ -210,6 +211,7 @@ void reload(const char* cause, const std::vector<std::string>& arguments, const 
   reload_master_keys(cause, line->config.encryption, key_sources, server);
   server->set_policies(history_limits(line->config.history),
                        membership_policy(line->config.membership));
+  set_load_options(line->config.load, server->load_options());
   std::string restart;
   for (const std::string& key : changed_keys(running, line->config)) {
     if (needs_restart(key)) restart += (restart.empty() ? "" : ", ") + key;

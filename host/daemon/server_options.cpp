@@ -75,6 +75,7 @@ void set_limits(const Config& config, ProcessOptions* out) {
   out->node.snapshot_hold_ms = config.snapshot.hold_ms;
   if (config.integrity.mode != "off") out->node.verify_interval_ms = config.integrity.interval_ms;
   out->node.lease_checkpoint_ms = config.leases.checkpoint_ms;
+  set_load_options(config.load, out->load.get());
   out->repairs = config.integrity.mode == "repair";
   out->node.history = history_limits(config.history);
   out->snapshot_chunk_timeout_ms = static_cast<uint32_t>(config.snapshot.chunk_timeout_ms);
@@ -193,6 +194,19 @@ wire::Zone zone_of(const Config& config) {
 node::HistoryLimits history_limits(const HistoryConfig& config) {
   if (config.keep == "until_compacted") return node::kKeepUntilCompacted;
   return {config.keep_revisions, config.keep_ms, config.bytes_max};
+}
+
+void set_load_options(const LoadConfig& config, node::runtime::LoadOptions* out) {
+  out->slow_ms = config.slow_ms;
+  out->logs_slow = config.log_slow;
+  out->prefix_depth = config.prefix_depth;
+  const auto limits = std::make_shared<node::runtime::RateLimits>();
+  for (const RateLimitConfig& c : config.limits)
+    limits->push_back(
+        {c.user, c.role, c.address, c.keyspace, c.calls_per_second, c.bytes_per_second});
+  // New limits start with full allowances.
+  if (const auto old = out->limits.load(); old != nullptr && *old == *limits) return;
+  out->limits.store(limits->empty() ? nullptr : limits);
 }
 
 node::MembershipPolicy membership_policy(const MembershipConfig& config) {

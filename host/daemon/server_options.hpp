@@ -14,6 +14,7 @@ namespace kvstore::host {
 
 node::HistoryLimits history_limits(const HistoryConfig& config);
 node::MembershipPolicy membership_policy(const MembershipConfig& config);
+void set_load_options(const LoadConfig& config, node::runtime::LoadOptions* out);
 
 node::runtime::AuditOptions make_audit_options(const Config& config);
 

@@ -113,9 +113,9 @@ constexpr FlagGroup kFlagGroups[] = {
      "the JSON gateway needs no certificate of its own"},
     {kIgnored, "self-signed-cert-validity", "each start makes a new certificate"},
     {kIgnored, "metrics=extensive", "all metrics are always exported"},
-    {kIgnored,
-     "logger=zap log-format log-package-levels warning-apply-duration "
-     "warning-unary-request-duration",
+    {kIgnored, "warning-apply-duration warning-unary-request-duration",
+     "set load.log_slow and load.slow_ms to log slow requests"},
+    {kIgnored, "logger=zap log-format log-package-levels",
      "the log has kvstore's format and messages"},
     {kIgnored, "enable-log-rotation?=false log-rotation-config-json", "use logrotate"},
     {kIgnored,

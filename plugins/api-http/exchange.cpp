@@ -38,6 +38,7 @@ Exchange::Exchange(Service* service, net::HttpSession* session)
 }
 
 Task<> Exchange::serve() {
+  std::optional<EngineError> rate_limited;
   try {
     admission_ = service_.admit(&request_);
     if (admission_.response) co_return respond(std::move(*admission_.response));
@@ -63,7 +64,11 @@ Task<> Exchange::serve() {
     if (session_.is_streaming()) session_.end_response();
   } catch (EngineError& error) {
     explain(request_.keyspace, request_.group, &error);
-    fail(api::error_of(error));
+    if (error.is_rate_limited()) {
+      rate_limited = error;
+    } else {
+      fail(api::error_of(error));
+    }
   } catch (const ApiError& error) {
     fail(may_have_written() ? error_after_write(error) : error);
   } catch (const std::exception& error) {
@@ -72,6 +77,10 @@ Task<> Exchange::serve() {
         std::string("internal error while handling a request: ").append(error.what()));
     const ApiError internal = error_from_status(KVS_E_INTERNAL, error.what());
     fail(may_have_written() ? error_after_write(internal) : internal);
+  }
+  if (rate_limited) {
+    co_await delay_refusal(rate_limited->retry_after_ms);
+    fail(api::error_of(*rate_limited));
   }
   // The body no longer counts against a limit, but a slow reader keeps this object alive.
   request_.body = {};

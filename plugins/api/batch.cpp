@@ -76,6 +76,9 @@ class BatchRun {
       running.push_back(run_piece(std::move(piece)));
     }
     co_await when_all(&running);
+    // The first pieces start together.  If a rate limit has admitted one, it admits all of them
+    // now.
+    if (rate_refusal_ && !call_.is_exempt()) throw EngineError(*rate_refusal_);
     is_interrupted_ = bounds_.is_separate && !undone_.empty();
     check_refusals();
   }
@@ -113,6 +116,10 @@ class BatchRun {
       co_return;
     } catch (const EngineError& error) {
       failure = error;
+    }
+    if (failure->is_rate_limited()) {
+      rate_refusal_ = failure;
+      co_return queue_.push_front(std::move(piece));
     }
     const bool is_only = idempotent_ != nullptr && piece.id == idempotent_->key();
     // The id may have expired, so the client must renew its revision.
@@ -243,7 +250,7 @@ class BatchRun {
 
   void fail(uint32_t i, const EngineError& error) {
     note({error.revision, error.term});
-    has_other_outcome_ = has_other_outcome_ || error.status != KVS_E_UNAUTHENTICATED;
+    has_other_outcome_ |= error.status != KVS_E_UNAUTHENTICATED && !error.is_rate_limited();
     if (!has_other_outcome_ && !refusal_) refusal_ = error;
     outcomes_->on_error(i, error_of(error));
   }
@@ -260,8 +267,9 @@ class BatchRun {
   const IdempotentRequest* const idempotent_;
   BatchOutcomes* const outcomes_;
 
-  uint64_t units_ = 0;                           // counted over all waves
-  std::deque<Piece> queue_;                      // unsubmitted pieces of the current wave
+  uint64_t units_ = 0;  // counted over all waves
+  std::deque<Piece> queue_;
+  std::optional<EngineError> rate_refusal_;      // unsubmitted pieces of the current wave
   std::unordered_set<std::string_view> undone_;  // keys with an operation left for a retry
   size_t replayed_ops_ = 0;                      // executed by an earlier attempt
   std::optional<EngineError> refusal_;           // the first UNAUTHENTICATED

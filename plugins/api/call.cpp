@@ -1,5 +1,6 @@
 #include "api/call.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "api/keyspace_cache.hpp"
@@ -39,6 +40,12 @@ void Call::on_wake() {
   is_posted_.store(false);
   was_woken_ = true;
   if (sleeper_) std::exchange(sleeper_, nullptr).resume();
+}
+
+Task<> Call::delay_refusal(uint64_t retry_after_ms) {
+  constexpr uint64_t kDelayMsMax = 100;
+  const uint64_t until_ns = now_ns() + std::min(retry_after_ms, kDelayMsMax) * 1'000'000;
+  while (now_ns() < until_ns && !is_cancelled() && !is_stopping()) co_await sleep(until_ns);
 }
 
 Task<> Call::sleep(uint64_t until_ns) {

@@ -46,7 +46,15 @@ class Call : public std::enable_shared_from_this<Call> {
   bool may_have_written() const { return may_have_written_; }
   void set_may_have_written() { may_have_written_ = true; }
 
+  // [any-thread] A rate limit may refuse only the first read or write of a call.  See
+  // kvs_call.exempt.
+  bool is_exempt() const { return is_exempt_; }
+  void set_exempt() { is_exempt_ = true; }
+
  protected:
+  // Delays the response to "rate_limited" briefly, so that a client that retries at once causes
+  // little load.
+  Task<> delay_refusal(uint64_t retry_after_ms);
   // Must not throw, and must not wait if it starts while is_stopping().
   virtual Task<> serve() = 0;
   // Replaces `error` with Context::misdirection() if that is its cause, and nothing was written.
@@ -74,6 +82,7 @@ class Call : public std::enable_shared_from_this<Call> {
   std::atomic<bool> is_cancelled_{false};
   std::atomic<bool> is_posted_{false};
   std::atomic<bool> may_have_written_{false};
+  std::atomic<bool> is_exempt_{false};
   bool was_woken_ = false;
   std::coroutine_handle<> sleeper_;
 };

@@ -1,5 +1,6 @@
 #include "api/engine.hpp"
 
+#include <algorithm>
 #include <exception>
 #include <utility>
 
@@ -76,7 +77,8 @@ class PendingRead final : public PendingWork {
       : PendingWork(owner), caller_(caller), options_(options), fn_(fn), cost_(cost) {}
 
   void start() {
-    kvs_call deferred = caller_;
+    started_ns_ = call.now_ns();
+    kvs_call deferred = call.is_exempt() ? exempted(caller_) : caller_;
     deferred.flags |= call.scheduler().defer_engine_call();
     if (sdk::Reader now = open(deferred, options_)) enqueue(std::move(now));
   }
@@ -91,15 +93,18 @@ class PendingRead final : public PendingWork {
   }
 
   void enqueue(sdk::Reader opened) {
+    if (caller_.exempt == 0) call.set_exempt();
     const bool has_room =
         cost_ == ReadCost::kSmall && context.queued_readers < context.queued_readers_max;
     if (has_room || is_reopening_) {
       reader_ = std::move(opened);
       ++context.queued_readers;
+    } else {
+      queued_ns_ = context.host.now_ns();
     }
     opened = {};
     if (cost_ == ReadCost::kSmall) return submit();
-    context.scans.submit(std::string(sdk::view(caller_.remote_address)), this);
+    context.scans.submit(caller_, this);
   }
 
   void run() noexcept override {
@@ -112,7 +117,10 @@ class PendingRead final : public PendingWork {
       } else {
         if (scans != nullptr) call.check_active();
         is_reopening_ = true;
-        reader = open(caller_, sdk::read_options(KVS_READ_STALE, options_.revision));
+        kvs_call again = exempted(caller_);
+        again.consensus_ns = queued_ns_ - std::min(started_ns_, queued_ns_);
+        again.queue_ns = context.host.now_ns() - queued_ns_;
+        reader = open(again, sdk::read_options(KVS_READ_STALE, options_.revision));
       }
     } catch (...) {
       failure = std::current_exception();
@@ -133,6 +141,7 @@ class PendingRead final : public PendingWork {
   const OnReader& fn_;
   const ReadCost cost_;
   bool is_reopening_ = false;
+  uint64_t started_ns_ = 0, queued_ns_ = 0;
   sdk::Reader reader_;
 };
 
@@ -148,7 +157,7 @@ Task<> run_scan(Call& call, const kvs_call& caller, std::function<void()> fn) {
     std::function<void()> work;
   } pending(call);
   pending.work = std::move(fn);
-  pending.context.scans.submit(std::string(sdk::view(caller.remote_address)), &pending);
+  pending.context.scans.submit(caller, &pending);
   co_await pending.wait();
 }
 
@@ -187,11 +196,12 @@ Task<> read(Call& call, kvs_call caller, kvs_read_options options, OnReader fn, 
 Task<uint64_t> read_revision(Call& call, kvs_call caller, kvs_read_options options) {
   uint64_t revision = 0;
   const auto take = [&](const sdk::Reader& reader) { revision = reader.revision(); };
-  co_await read(call, caller, options, take);
+  co_await read(call, exempted(caller), options, take);
   co_return revision;
 }
 
 Task<uint64_t> authorize_watch(Call& call, kvs_call caller, kvs_range range) {
+  call.set_exempt();
   uint64_t revision = 0;
   const auto probe = [&](const sdk::Reader& reader) {
     if (has_identity(caller)) reader.check_readable(range);
@@ -232,7 +242,9 @@ Task<> LongRead::step(kvs_call caller, OnReader fn) {
 Task<> transact(Call& call, kvs_call caller, const kvs_txn& txn, OnResult on_result) {
   Completion pending(call);
   caller.flags |= call.scheduler().defer_engine_call();
+  if (call.is_exempt()) caller.exempt = 1;
   const auto on_done = [&pending, &on_result](const kvs_result& result) {
+    if (result.status != KVS_E_BUSY) pending.call.set_exempt();
     if (result.status == KVS_OK) pending.call.note_transaction(result);
     pending.complete_with(result, on_result);
   };
@@ -259,7 +271,7 @@ Task<> upload_part(Call& call, const sdk::Upload& upload, std::string_view part)
   Completion pending(call);
   const auto on_done = [&pending](const kvs_result& result) {
     pending.complete([&] {
-      if (result.status == KVS_OK) return;
+      if (result.status == KVS_OK) return pending.call.set_exempt();
       // No key changes before the final transaction, so the outcome is known.
       EngineError error(result);
       error.may_have_committed = false;

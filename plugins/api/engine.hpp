@@ -28,13 +28,19 @@ inline bool has_identity(const kvs_call& caller) {
   return caller.credential.len != 0 || caller.principal.len != 0;
 }
 
+// Returns a copy that no rate limit refuses.
+inline kvs_call exempted(kvs_call caller) {
+  caller.exempt = 1;
+  return caller;
+}
+
 // Runs `fn` on the work pool.
 Task<> run_blocking(Call& call, std::function<void()> fn);
 
 // Opens a reader for `fn`.  A revision that does not exist yet has the code "future_revision".
 Task<> read(Call& call, kvs_call caller, kvs_read_options options, OnReader fn,
             ReadCost cost = ReadCost::kSmall);
-// Returns the revision of a new reader.
+// Returns the revision of a new reader.  No rate limit applies.
 Task<uint64_t> read_revision(Call& call, kvs_call caller, kvs_read_options options);
 // Returns the local revision for a new watch, or throws if the caller may not read `range`.  The
 // engine may report that only after the watch has opened.

@@ -6,45 +6,65 @@
 #include <mutex>
 #include <string>
 
+#include <kvstore/abi/api.h>
+#include <kvstore/sdk/slice.hpp>
+
 #include "net/work_pool.hpp"
 
 namespace kvstore::api {
 
-// Passes a limited number of scans to the pool.  Clients with waiting scans take turns.
-// [any-thread]
+// Passes a limited number of scans to the pool.  Clients with waiting scans take turns, and so do
+// the connections of one client.  [any-thread]
 class ScanQueue {
  public:
   explicit ScanQueue(net::WorkPool* pool) : pool_(pool) {}
 
   // Borrows `scan`, which must call finish() once when it runs.
-  void submit(const std::string& client, net::Work* scan) {
+  void submit(const kvs_call& caller, net::Work* scan) {
     std::lock_guard lock(mutex_);
-    if (running_ == kRunningMax) return waiting_[client].push_back(scan);
-    ++running_;
-    pool_->submit({std::shared_ptr<void>(), scan});
+    if (running_ < kRunningMax) {
+      ++running_;
+      return pool_->submit({std::shared_ptr<void>(), scan});
+    }
+    const std::string connection(sdk::view(caller.remote_address));
+    std::string client = connection.substr(0, connection.rfind(':'));
+    client.append(sdk::view(caller.principal)).append(sdk::view(caller.credential));
+    clients_.waiting[client].waiting[connection].push_back(scan);
   }
 
   void finish() {
     std::lock_guard lock(mutex_);
-    if (waiting_.empty()) {
+    if (clients_.waiting.empty()) {
       --running_;
       return;
     }
-    auto next = waiting_.upper_bound(last_client_);
-    if (next == waiting_.end()) next = waiting_.begin();
-    last_client_ = next->first;
-    pool_->submit({std::shared_ptr<void>(), next->second.front()});
-    next->second.pop_front();
-    if (next->second.empty()) waiting_.erase(next);
+    const auto client = clients_.next();
+    const auto connection = client->second.next();
+    pool_->submit({std::shared_ptr<void>(), connection->second.front()});
+    connection->second.pop_front();
+    if (connection->second.empty()) client->second.waiting.erase(connection);
+    if (client->second.waiting.empty()) clients_.waiting.erase(client);
   }
 
  private:
+  template <typename Queue>
+  struct RoundRobin {
+    std::map<std::string, Queue> waiting;
+    std::string last;
+
+    typename std::map<std::string, Queue>::iterator next() {
+      auto found = waiting.upper_bound(last);
+      if (found == waiting.end()) found = waiting.begin();
+      last = found->first;
+      return found;
+    }
+  };
+
   static constexpr size_t kRunningMax = 16;
   net::WorkPool* const pool_;
   std::mutex mutex_;  // guards the following
   size_t running_ = 0;
-  std::map<std::string, std::deque<net::Work*>> waiting_;  // at most one scan for each call
-  std::string last_client_;
+  RoundRobin<RoundRobin<std::deque<net::Work*>>> clients_;  // at most one scan for each call
 };
 
 }  // namespace kvstore::api

@@ -55,7 +55,8 @@ Task<> ValueWriter::open() {
   } catch (const EngineError& error) {
     if (error.is_access_error()) throw;
   }
-  upload_ = call_.scheduler().context().engine.upload(caller_, total_bytes_);
+  upload_ = call_.scheduler().context().engine.upload(
+      call_.is_exempt() ? exempted(caller_) : caller_, total_bytes_);
 }
 
 // A full part is held until more data arrives, so that the choice between an upload and an inline

@@ -33,6 +33,10 @@ def test_keyspaces():
     run_page("docs/keyspaces.md")
 
 
+def test_load():
+    run_page("docs/load.md")
+
+
 def test_self_repair():
     run_page("docs/self-repair.md")
 

@@ -94,8 +94,8 @@ const Rule kRules[] = {
 };
 
 // The parts of core/runtime.  Each may include those before it.
-const Names kRuntimeOrder = {"basics",  "data_dir",  "audit",      "auth",   "peers", "engine",
-                             "replica", "keyspaces", "conversion", "repair", "server"};
+const Names kRuntimeOrder = {"basics", "data_dir", "audit",     "load",       "auth",   "peers",
+                             "engine", "replica",  "keyspaces", "conversion", "repair", "server"};
 
 // Folders whose subfolders must not include each other in a cycle.
 const Names kAcyclicParents = {"core/controller/", "core/runtime/", "host/", "tools/"};

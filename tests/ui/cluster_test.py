@@ -19,9 +19,21 @@ def test_members_and_failures():
     with three_nodes() as cluster:
         node = cluster.followers()[0]
         with console(url_of(node)) as browser:
-            for check in (overview, charts, leader_is_killed, runbook, own_node_is_killed,
+            for check in (overview, charts, load, leader_is_killed, runbook, own_node_is_killed,
                           full_disk, members, maintenance):
                 check(browser, cluster, node)
+
+
+def load(browser, cluster, node):
+    def is_listed():
+        put(cluster.leader(), "<b>/busy/1", "v")
+        return "<b>/busy/*" in browser.text(("table", "Prefixes"))
+
+    browser.click("link", "Sources of load")
+    browser.click("button", "Bytes")
+    browser.wait("the prefix", is_listed)
+    audit(browser, "load")
+    browser.click("link", "Overview", ("navigation", "Path"))
 
 
 def see_member(browser, name, text):

@@ -78,6 +78,7 @@ class WatchHub {
   size_t size() const { return watchers_.size(); }
   // Returns the first revision that the live scan has not read.
   uint64_t live_revision() const { return live_; }
+  uint64_t delivered_up_to(const Watcher& watcher) const;
 
   // Does a bounded amount of work.  `revision` is the latest revision that a new view is guaranteed
   // to include.  Returns true if more work is ready.  Errors come from the store, and the step can
@@ -112,7 +113,6 @@ class WatchHub {
   void take_behind(Watcher* watcher, const ChangesResult& read, uint64_t bytes);
   void enqueue(Watcher* watcher);
   void end(Watcher* watcher, const Status& why, uint64_t revision);
-  uint64_t delivered_up_to(const Watcher& watcher) const;
 
   Store* const store_;
   const WatchLimits limits_;

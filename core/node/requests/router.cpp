@@ -193,7 +193,9 @@ void Router::on_control_request(raft::NodeId from, const SharedBytes& payload) {
   control->may_forward = false;
   control->caller = request->caller;
   control->from_node = request->from_node;
-  const Status capacity = check_capacity(0);
+  const bool has_reserve = verb_named(control->verb).is_urgent() &&
+                           forwarded_requests_ < 2 * ctx_.options().forwarded_requests_max;
+  const Status capacity = has_reserve ? Status() : check_capacity(0);
   const uint64_t reserved = capacity.ok() ? 1 : 0;
   forwarded_requests_ += reserved;
   control->done = Completion<ControlOutcome>(

@@ -174,6 +174,12 @@ Status Gate::check_fresh(const kv::auth::Rules& rules) const {
           Reason::kTooStale};
 }
 
+void Gate::check_rate(RequestMeter& meter, Verdict* verdict) const {
+  if (!verdict->status.ok() || verdict->pending) return;
+  if (verdict->deferred) meter.end_phase(&RequestCost::queue_ns);
+  verdict->status = meter.admit(*thread_rules(), verdict->user, &verdict->retry_after_ms);
+}
+
 void Gate::count(const Verdict& verdict) const {
   metrics_.refused(verdict.status.code(), verdict.status.reason());
   if (!verdict.would_refuse.ok() && !enforces()) metrics_.would_refuse(verdict.would_refuse);

@@ -18,6 +18,7 @@
 #include "runtime/auth/first_catch_up.hpp"
 #include "runtime/auth/gate_resources.hpp"
 #include "runtime/auth/verdict.hpp"
+#include "runtime/load/request_meter.hpp"
 #include "runtime/options.hpp"
 #include "runtime/raft_thread.hpp"
 #include "runtime/thread_pool.hpp"
@@ -52,6 +53,7 @@ class Gate {
 
   // Checks a request that has a completion, and starts it now or later.  `Request` has:
   //   AuditRecord audit;                  its completion finishes it, except after fail()
+  //   MeterPtr meter;                     likewise
   //   uint64_t deadline_ms;
   //   Access access() const;
   //   uint64_t bytes() const;             the memory that it holds while it waits
@@ -61,17 +63,20 @@ class Gate {
   template <typename Request>
   Status admit(const kvs_call& call, Request request) {
     Verdict verdict = judge(call, request.access());
+    check_rate(*request.meter, &verdict);
     if (verdict.status.ok() && !verdict.pending) {
       count(verdict);
       return start(&request, verdict);
     }
     const auto kept = std::make_shared<Request>(std::move(request));
-    const auto resume = [kept](Verdict last) {
+    const auto resume = [this, kept](Verdict last) {
+      check_rate(*kept->meter, &last);
       kept->deadline_ms += last.extra_ms;
       last.status = start(kept.get(), last);
       if (!last.status.ok()) kept->fail(last);
     };
     if (defer(call, kept->access(), kept->bytes(), &verdict, resume)) return Status();
+    check_rate(*kept->meter, &verdict);
     return start(kept.get(), verdict);
   }
 
@@ -80,6 +85,8 @@ class Gate {
 
   // Checks a request against this node's rules.  Follow it with count() or defer().
   Verdict judge(const kvs_call& call, const Access& access, bool after_barrier = false);
+  // Starts the meter if the verdict is final and OK.  That may change it to a refusal.
+  void check_rate(RequestMeter& meter, Verdict* verdict) const;
   // Adds a final verdict to the metrics.
   void count(const Verdict& verdict) const;
   // Calls `done` with the final verdict, on another thread.  `access` must be valid until then.
@@ -143,7 +150,9 @@ class Gate {
   static Status start(Request* request, const Verdict& verdict) {
     Status status = audit_verdict(request->audit, verdict);
     if (status.ok()) status = request->start(verdict);
-    return status.ok() ? status : request->audit.conclude(std::move(status));
+    if (status.ok()) return status;
+    request->meter->finish(&RequestCost::queue_ns);
+    return request->audit.conclude(std::move(status));
   }
 
   // Returns this thread's reference to the newest rules.  The next call may replace them.

@@ -60,6 +60,7 @@ Engine::Engine(const Parts& parts, const ReplicaOptions& options)
       audited_keyspace_(options.group == 0 ? "" : options.keyspace),
       limits_(options.limits),
       upload_seed_(make_node_id().value),
+      load_(options.load, options.keyspace),
       gate_({parts.raft_thread, parts.machine, parts.clock, parts.gate_resources, options.metrics,
              [this] { return cluster_id(); }, limits_.request_timeout_ms,
              is_marked_catching_up(options.data_dir), options.group, parts.owner, parts.pool},
@@ -71,7 +72,7 @@ Engine::Engine(const Parts& parts, const ReplicaOptions& options)
                         !options.auth.trusts_loopback,
                     options.group == 0 ? options.node.quota_bytes : 0) {
   parts_.state->set_release_view([this] { return release_oldest_view(&view_holders_); });
-  parts_.watches->attach(&gate_);
+  parts_.watches->attach(&gate_, &load_);
 }
 
 void Engine::publish(std::shared_ptr<const NodeView> view) {
@@ -138,7 +139,8 @@ kvs_result make_result(Code code, const std::string& message, raft::LogId at, co
 RefusalResult::RefusalResult(const Verdict& verdict)
     : json_(reason_json(verdict.status.reason())),
       result_(make_result(verdict.status.code(), verdict.status.message(), {}, nullptr, {})) {
-  if (verdict.status.reason() == Reason::kTooManyLogins)
+  const Reason reason = verdict.status.reason();
+  if (reason == Reason::kTooManyLogins || reason == Reason::kRateLimited)
     json_.insert(json_.size() - 1, fmt::format(R"(,"retry_after_ms":{})", verdict.retry_after_ms));
   if (verdict.awaits_catch_up)
     json_ = R"({"catching_up":true)" + (json_.empty() ? "}" : ',' + json_.substr(1));

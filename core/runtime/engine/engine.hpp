@@ -79,6 +79,9 @@ class Engine {
       call.keyspace = plugin::to_slice(engine_->audited_keyspace_);
       return {engine_->parts().audit, name_, call, what...};
     }
+    MeterPtr meter(const kvs_call& call, Bytes operation, RequestMeter::Kind kind) const {
+      return std::make_shared<RequestMeter>(&engine_->load_, call, operation, kind);
+    }
 
    private:
     Engine* engine_ = nullptr;
@@ -109,6 +112,7 @@ class Engine {
   const EngineLimits& limits() const { return limits_; }
   const kvs_limits* public_limits() const { return &public_limits_; }
   Gate& gate() { return gate_; }
+  LoadMonitor& load() { return load_; }
   AuthVerbs& auth_verbs() { return auth_verbs_; }
   MirrorVerbs& mirror_verbs() { return mirror_verbs_; }
   Budget& proposals() { return parts_.budgets->proposals; }
@@ -169,6 +173,7 @@ class Engine {
   std::atomic<uint64_t> fresh_ms_{0};
   mutable std::mutex view_mutex_;
   std::shared_ptr<const NodeView> view_;
+  LoadMonitor load_;
   Gate gate_;
   AuthVerbs auth_verbs_;
   AuthStartup auth_startup_;

@@ -20,7 +20,8 @@ struct kvs_blob {
   std::optional<kvstore::node::runtime::CallCopy> pending;  // the first read waits for its verdict
   kvstore::node::runtime::Verdict verdict;
   kvstore::node::runtime::AuditRecord audit;  // finished before the first byte is delivered
-  bool has_slot = false;                      // it counts against snapshot.downloads_max
+  kvstore::node::runtime::MeterPtr meter;
+  bool has_slot = false;  // it counts against snapshot.downloads_max
   kvstore::sdk::FairShare::Claim claim;
   bool is_for_etcd = false;
   std::unique_ptr<kvstore::kv::View> view;
@@ -40,6 +41,7 @@ constexpr Access kSnapshotAccess{
 
 // Takes a slot for a download that the gate allows.
 Status admit_blob(kvs_blob* b, Verdict verdict) {
+  b->engine->gate().check_rate(*b->meter, &verdict);
   if (Status s = audit_verdict(b->audit, verdict); !s.ok()) return s;
   b->verdict = std::move(verdict);
   b->has_slot = b->engine->blobs().try_acquire(0, b->verdict.limited_user, &b->claim);
@@ -156,6 +158,7 @@ kvs_status engine_blob_open(void* ctx, const kvs_call* call, const char* what, k
   blob->engine = &engine;
   blob->is_for_etcd = is_for_etcd;
   blob->audit = frontend->audit(*c, AuditAction::kSnapshot);
+  blob->meter = frontend->meter(*c, "snapshot", RequestMeter::Kind::kExempt);
   blob->used_ms = engine.parts().clock->now_ms();
   Verdict verdict = engine.gate().judge(*c, kSnapshotAccess);
   if (verdict.pending) {
@@ -177,7 +180,10 @@ kvs_status engine_blob_read(kvs_blob* b, uint64_t bytes_max, kvs_slice_sink sink
   Clock& clock = *b->engine->parts().clock;
   Status status = check(*b, clock.now_ms());
   if (status.ok() && b->delivered == b->piece.size()) {
+    b->meter->end_phase(&RequestCost::sending_ns);
     status = fill(b, std::min<uint64_t>(bytes_max, wire::kSnapshotChunkBytes));
+    b->meter->add(0, b->piece.size());
+    b->meter->end_phase(&RequestCost::storage_ns);
   }
   if (!status.ok()) {
     if (is_fatal_state_error(status.code()) && b->ended.ok()) b->engine->parts().fatal(status);
@@ -194,6 +200,7 @@ kvs_status engine_blob_read(kvs_blob* b, uint64_t bytes_max, kvs_slice_sink sink
 
 void engine_blob_close(kvs_blob* b) noexcept {
   end(b, Status(Code::kClosed, "closed"));
+  b->meter->finish(&RequestCost::sending_ns);
   if (b->has_slot) b->engine->blobs().release(0);
   delete b;
 }

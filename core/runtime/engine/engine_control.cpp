@@ -56,6 +56,7 @@ void add_gate_status(const Gate& gate, ControlOutcome* outcome) {
 struct ControlRequest {
   Engine::Frontend* frontend;
   AuditRecord audit;
+  MeterPtr meter;
   std::string verb;
   const Verb* row;
   std::string json;
@@ -65,6 +66,7 @@ struct ControlRequest {
   kvs_done done;
   void* user;
   Budget::Claim claim = {};
+  Budget* budget = nullptr;
 
   bool is_login() const { return row->server == Verb::Server::kLogin; }
 
@@ -80,7 +82,13 @@ struct ControlRequest {
 
   Status start(const Verdict& verdict) {
     Engine& engine = frontend->engine();
-    if (!engine.reads().try_acquire(0, verdict.limited_user, &claim))
+    const auto acquire = [&](Budget* from) {
+      budget = from;
+      claim = {};
+      return budget->try_acquire(0, verdict.limited_user, &claim);
+    };
+    if (!acquire(&engine.reads()) &&
+        !(row->is_urgent() && acquire(&engine.parts().budgets->urgent)))
       return {Code::kBusy, "too many requests are waiting"};
     auto control = std::make_unique<Control>();
     control->verb = verb;
@@ -121,7 +129,8 @@ struct ControlRequest {
     r.json = plugin::to_slice(outcome.json);
     if (outcome.code == Code::kIndeterminate) r.committed = KVS_COMMITTED_UNKNOWN;
     if (outcome.code == Code::kOk && !is_reading) r.committed = KVS_COMMITTED_YES;
-    engine.reads().release(0);
+    budget->release(0);
+    meter->finish(&RequestCost::consensus_ns);
     audit.finish(r);
     done(user, &r);
   }
@@ -143,16 +152,19 @@ kvs_status engine_control(void* ctx, const kvs_call* call, const char* verb, con
       row.caller == Verb::Caller::kNull ? optional_call_from_abi(call) : call_from_abi(call);
   if (!c) return plugin::fill_error(err, c.status());
   const Bytes arguments = json != nullptr ? plugin::to_bytes(*json) : Bytes();
-  ControlRequest request{frontend,
-                         frontend->audit(*c, Bytes(verb), arguments),
-                         verb,
-                         &row,
-                         std::string(arguments),
-                         gate.deadline_ms(*c),
-                         c->flags,
-                         call == nullptr,
-                         done,
-                         user};
+  using enum RequestMeter::Kind;
+  ControlRequest request{
+      frontend,
+      frontend->audit(*c, Bytes(verb), arguments),
+      frontend->meter(*c, row.name, row.name.starts_with("lease.") ? kExempt : kUntimed),
+      verb,
+      &row,
+      std::string(arguments),
+      gate.deadline_ms(*c),
+      c->flags,
+      call == nullptr,
+      done,
+      user};
   if (request.from_plugin) return plugin::fill_error(err, request.start(Verdict()));
   if (!request.is_login()) return plugin::fill_error(err, gate.admit(*c, std::move(request)));
   // A login is checked like Basic authentication, and ignores the call's own credential.

@@ -44,15 +44,16 @@ Result<HistoryCall> HistoryCall::from_abi(const kvs_history_options* given,
 Result<kvs_status> HistoryCall::run(kv::View& view, uint64_t revision, const kv::auth::Rules& rules,
                                     const Output& output) {
   kvs_status sunk = KVS_OK;
-  uint64_t count = 0, bytes = 0;
   const auto deliver = [&](const kv::ChangeView& change) {
     kvs_event event = event_to_abi(change);
     kvs_item prev = change.prev != nullptr ? item_to_abi(*change.prev) : kvs_item{};
     if ((options_.flags & KVS_OP_KEYS_ONLY) != 0) event.now.value = prev.value = {};
-    bytes += event.now.key.len + event.now.value.len + prev.key.len + prev.value.len;
+    const uint64_t bytes =
+        bytes_ + event.now.key.len + event.now.value.len + prev.key.len + prev.value.len;
     const bool is_too_large = options_.bytes_max != 0 && bytes > options_.bytes_max;
-    if (count != 0 && (count == options_.limit || is_too_large)) return false;
-    count++;
+    if (events_ != 0 && (events_ == options_.limit || is_too_large)) return false;
+    events_++;
+    bytes_ = bytes;
     const kvs_origin origin = origin_to_abi(change.origin, rules);
     event.origin = &origin;
     if (change.prev != nullptr) event.prev = &prev;

@@ -26,10 +26,14 @@ class HistoryCall {
   // at least as new as the view.
   Result<kvs_status> run(kv::View& view, uint64_t revision, const kv::auth::Rules& rules,
                          const Output& output);
+  // What run() has delivered.
+  uint64_t events() const { return events_; }
+  uint64_t bytes() const { return bytes_; }
 
  private:
   kvs_history_options options_{};
   kv::HistoryQuery query_;
+  uint64_t events_ = 0, bytes_ = 0;
 };
 
 }  // namespace kvstore::node::runtime

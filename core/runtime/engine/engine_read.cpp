@@ -28,6 +28,7 @@ struct kvs_reader {
   // Lines of refusals can be cut or suppressed, so the keys that were read must not share them.
   std::optional<kvstore::node::runtime::AuditRecord> refusals;
   kvstore::sdk::FairShare::Claim claim;
+  kvstore::node::runtime::MeterPtr meter;
 
   std::mutex mutex;  // held while using the view; another thread may release an idle view
   std::unique_ptr<kvstore::kv::View> view;
@@ -71,6 +72,27 @@ void release_idle_views(Engine::ViewHolders* holders) {
 }
 
 namespace {
+
+// Counts its lifetime as the storage time of a reader.
+class MeteredRead {
+ public:
+  MeteredRead(const kvs_reader* r, Bytes operation, const kv::Range& range) : meter_(*r->meter) {
+    meter_.end_phase(meter_.is_described() ? &RequestCost::sending_ns : &RequestCost::queue_ns);
+    meter_.describe(operation, range);
+  }
+  MeteredRead(const kvs_reader* r, const kvs_slice& key)
+      : MeteredRead(r, "get",
+                    {kv::Range::Kind::kKey,
+                     std::string(plugin::to_bytes(key).substr(0, kv::kKeyBytesMax)),
+                     {}}) {}
+  MeteredRead(const MeteredRead&) = delete;
+  ~MeteredRead() { meter_.end_phase(&RequestCost::storage_ns); }
+
+  void add(const kv::ItemView& item) const { meter_.add(1, item.key.size() + item.value.size()); }
+
+ private:
+  RequestMeter& meter_;
+};
 
 void close_view(kvs_reader* r) {
   Engine::ViewHolders& holders = r->engine->view_holders();
@@ -164,12 +186,13 @@ Status check_revision(const Engine& engine, uint64_t wanted) {
 
 // Returns null if too many readers are open.
 kvs_reader* make_reader(Engine* engine, uint64_t wanted, const Verdict& verdict,
-                        const AuditRecord& audit) {
+                        const AuditRecord& audit, const MeterPtr& meter) {
   Budget::Claim claim;
   if (!engine->readers().try_acquire(0, verdict.limited_user, &claim)) return nullptr;
   auto* reader = new kvs_reader;
   reader->claim = std::move(claim);
   reader->audit = audit;
+  reader->meter = meter;
   reader->verdict = verdict;
   reader->owner = engine->parts().owner.lock();
   reader->engine = engine;
@@ -178,7 +201,9 @@ kvs_reader* make_reader(Engine* engine, uint64_t wanted, const Verdict& verdict,
 }
 
 void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint64_t wanted,
-                   Verdict* verdict, const AuditRecord& audit, kvs_read_done done, void* user) {
+                   Verdict* verdict, const AuditRecord& audit, const MeterPtr& meter,
+                   kvs_read_done done, void* user) {
+  meter->end_phase(&RequestCost::consensus_ns);
   Engine& engine = frontend->engine();
   // The node may have applied newer rules while the read was waiting.
   if (outcome.code == Code::kOk) verdict->status = engine.gate().recheck(verdict, {});
@@ -196,7 +221,7 @@ void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint6
     code = readable.code();
     message = readable.message();
   }
-  if (code == Code::kOk) reader = make_reader(&engine, wanted, *verdict, audit);
+  if (code == Code::kOk) reader = make_reader(&engine, wanted, *verdict, audit, meter);
   if (code == Code::kOk && reader == nullptr) {
     code = Code::kBusy;
     message = "too many reads are open";
@@ -207,13 +232,17 @@ void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint6
   if (code == Code::kCompacted) {
     r.compacted_revision = engine.parts().machine->compacted_revision();
   }
-  if (reader == nullptr) audit.finish(r);
+  if (reader == nullptr) {
+    audit.finish(r);
+    meter->finish(&RequestCost::consensus_ns);
+  }
   done(user, &r, reader);
 }
 
 struct ReadRequest {
   Engine::Frontend* frontend;
   AuditRecord audit;
+  MeterPtr meter;
   kvs_read_options options;
   uint64_t deadline_ms;
   uint32_t flags;
@@ -229,7 +258,7 @@ struct ReadRequest {
     Engine& engine = frontend->engine();
     if (!verdict.deferred && engine.can_read_locally(options)) {
       if (Status s = check_revision(engine, options.revision); !s.ok()) return s;
-      *now = make_reader(&engine, options.revision, verdict, audit);
+      *now = make_reader(&engine, options.revision, verdict, audit, meter);
       return *now != nullptr ? Status() : Status(Code::kBusy, "too many reads are open");
     }
     if (!engine.reads().try_acquire(0, verdict.limited_user, &claim))
@@ -244,7 +273,7 @@ struct ReadRequest {
     read->done = Completion<ReadOutcome>([owner = engine.parts().owner.lock(), r = *this,
                                           v = verdict](ReadOutcome&& outcome) mutable {
       r.frontend->engine().reads().release(0);
-      complete_read(r.frontend, outcome, r.options.revision, &v, r.audit, r.done, r.user);
+      complete_read(r.frontend, outcome, r.options.revision, &v, r.audit, r.meter, r.done, r.user);
     });
     engine.parts().raft_thread->read(std::move(read), may_defer(flags, verdict));
     return Status();
@@ -270,10 +299,15 @@ kvs_status engine_read_open(void* ctx, const kvs_call* call, const kvs_read_opti
         err, Status(Code::kUnsupported,
                     fmt::format("kvs_read_options.consistency: unknown value {}", o->consistency)));
   }
-  ReadRequest request{frontend, frontend->audit(*c, AuditAction::kRead),
-                      *o,       gate.deadline_ms(*c),
-                      c->flags, done,
-                      user,     now};
+  ReadRequest request{frontend,
+                      frontend->audit(*c, AuditAction::kRead),
+                      frontend->meter(*c, "read", RequestMeter::Kind::kLimited),
+                      *o,
+                      gate.deadline_ms(*c),
+                      c->flags,
+                      done,
+                      user,
+                      now};
   return plugin::fill_error(err, gate.admit(*c, std::move(request)));
 }
 
@@ -288,11 +322,13 @@ kvs_status engine_read_revision(kvs_reader* r, uint64_t* revision, kvs_error* er
 
 kvs_status engine_get(kvs_reader* r, const kvs_slice* key, kvs_item_sink sink, void* sctx,
                       kvs_error* err) noexcept {
+  const MeteredRead metered(r, *key);
   std::lock_guard lock(r->mutex);
   Status status = begin_key_read(r, plugin::to_bytes(*key));
   kvs_status sunk = KVS_OK;
   if (status.ok()) {
     status = kv::read_item(*r->view, r->at, plugin::to_bytes(*key), [&](const kv::ItemView& item) {
+      metered.add(item);
       kvs_item out = item_to_abi(item);
       sunk = sink(sctx, &out);
       return sunk == KVS_OK;
@@ -309,11 +345,13 @@ kvs_status engine_scan(kvs_reader* r, const kvs_range* range, uint32_t flags, ui
   if ((flags & ~kKnown) != 0) return plugin::fill_error(err, unknown_flags("scan", flags, kKnown));
   Result<kv::Range> bounds = range_from_abi(*range, r->engine->limits());
   if (!bounds) return plugin::fill_error(err, bounds.status());
+  const MeteredRead metered(r, "list", *bounds);
   std::lock_guard lock(r->mutex);
   if (Status s = begin_read(r, {.range = &*bounds}); !s.ok()) return fail_read(r, s, err);
   kvs_status sunk = KVS_OK;
   Result<kv::ScanResult> result = kv::scan_items(*r->view, r->at, *bounds, flags, limit, bytes_max,
                                                  [&](const kv::ItemView& item) {
+                                                   metered.add(item);
                                                    kvs_item out = item_to_abi(item);
                                                    sunk = sink(sctx, &out);
                                                    return sunk == KVS_OK;
@@ -331,6 +369,7 @@ kvs_status engine_count(kvs_reader* r, const kvs_range* range, uint64_t* out,
                         kvs_error* err) noexcept {
   Result<kv::Range> rest = range_from_abi(*range, r->engine->limits());
   if (!rest) return plugin::fill_error(err, rest.status());
+  const MeteredRead metered(r, "count", *rest);
   uint64_t count = 0;
   while (true) {
     Result<kv::ScanResult> page = count_page(r, *rest);
@@ -344,6 +383,7 @@ kvs_status engine_count(kvs_reader* r, const kvs_range* range, uint64_t* out,
     if (r->engine->view_holders().contended.exchange(false))
       std::this_thread::sleep_for(2 * kViewRetryInterval);
   }
+  r->meter->add(count, 0);
   *out = count;
   return KVS_OK;
 }
@@ -353,15 +393,18 @@ kvs_status engine_history(kvs_reader* r, const kvs_history_options* options, kvs
                           kvs_error* err) noexcept {
   Result<HistoryCall> call = HistoryCall::from_abi(options, r->engine->limits());
   if (!call) return plugin::fill_error(err, call.status());
+  const MeteredRead metered(r, "history", call->range());
   std::lock_guard lock(r->mutex);
   if (Status s = begin_read(r, {.range = &call->range()}); !s.ok()) return fail_read(r, s, err);
   const Result<kvs_status> sunk = call->run(
       *r->view, r->revision, *r->engine->parts().machine->rules(), {sink, sctx, cursor, oldest});
+  r->meter->add(call->events(), call->bytes());
   return sunk ? *sunk : fail_read(r, sunk.status(), err);
 }
 
 kvs_status engine_value_read(kvs_reader* r, const kvs_slice* key, uint64_t offset, uint64_t bytes,
                              kvs_slice_sink sink, void* sctx, kvs_error* err) noexcept {
+  const MeteredRead metered(r, *key);
   std::lock_guard lock(r->mutex);
   Status status = begin_key_read(r, plugin::to_bytes(*key));
   kvs_status sunk = KVS_OK;
@@ -369,6 +412,7 @@ kvs_status engine_value_read(kvs_reader* r, const kvs_slice* key, uint64_t offse
     status =
         kv::read_value(*r->view, r->at, plugin::to_bytes(*key), offset, bytes, [&](Bytes piece) {
           if (sunk != KVS_OK) return;
+          r->meter->add(0, piece.size());
           kvs_slice out = plugin::to_slice(piece);
           sunk = sink(sctx, &out);
         });
@@ -380,6 +424,8 @@ kvs_status engine_value_read(kvs_reader* r, const kvs_slice* key, uint64_t offse
 void engine_read_close(kvs_reader* r) noexcept {
   close_view(r);
   finish_audit(r, r->audit);
+  // Plugins also open readers only to learn the revision or to check the caller.
+  if (r->meter->is_described()) r->meter->finish(&RequestCost::sending_ns);
   if (r->refusals) r->refusals->finish(r->revision);
   r->engine->readers().release(0);
   delete r;

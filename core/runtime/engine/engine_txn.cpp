@@ -31,7 +31,8 @@ struct kvs_upload {
     std::atomic<bool> is_rejected{false};  // its last transaction had no effect
   };
   std::shared_ptr<Owner> owner = std::make_shared<Owner>();
-  bool has_slot = false;  // it counts against limits.uploads_max, unless it was evicted
+  bool is_exempt = false;  // from rate limits, which may refuse only the first chunk
+  bool has_slot = false;   // it counts against limits.uploads_max, unless it was evicted
   uint64_t received_bytes = 0;
   uint32_t next_part = 0;
   std::string buffer;
@@ -207,6 +208,7 @@ void abort_upload(Engine::Frontend* frontend, uint64_t id, const kv::auth::Calle
 struct TxnRequest {
   Engine::Frontend* frontend;
   AuditRecord audit;
+  MeterPtr meter;
   kv::Txn txn;
   uint64_t deadline_ms;
   uint32_t flags;
@@ -224,8 +226,9 @@ struct TxnRequest {
       txn.request->revision = 0;
     Result<ProposalPtr> proposal =
         make_proposal(frontend, kv::Command(std::move(txn)), verdict, deadline_ms, flags,
-                      [to = frontend, record = audit, fn = done, data = user,
-                       owners = uploads](const ProposalOutcome& outcome) {
+                      [to = frontend, record = audit, fn = done, data = user, owners = uploads,
+                       cost = meter](const ProposalOutcome& outcome) {
+                        cost->finish(outcome);
                         for (const auto& owner : owners)
                           owner->is_rejected = outcome.committed == Committed::kNo;
                         deliver(to, outcome, record, fn, data);
@@ -254,6 +257,7 @@ constexpr Access kUploadAccess{.writes = true};
 struct ChunkRequest {
   Engine::Frontend* frontend;
   AuditRecord audit;
+  MeterPtr meter;
   std::shared_ptr<kvs_upload::Owner> owner;
   std::vector<kv::UploadPart> parts;
   uint64_t deadline_ms;
@@ -272,7 +276,7 @@ struct ChunkRequest {
     }
     auto wait = std::make_shared<ChunkWait>();
     wait->parts = std::max<size_t>(parts.size(), 1);
-    auto part_done = [to = frontend, wait, record = audit, fn = done,
+    auto part_done = [to = frontend, wait, record = audit, cost = meter, fn = done,
                       data = user](const ProposalOutcome& outcome) {
       {
         std::lock_guard lock(wait->mutex);
@@ -280,6 +284,7 @@ struct ChunkRequest {
         if (--wait->parts != 0) return;
       }
       // A chunk that succeeds is recorded as the transaction that stores the value.
+      if (wait->outcome.code != Code::kOk) cost->finish(wait->outcome);
       deliver(to, wait->outcome, wait->outcome.code == Code::kOk ? AuditRecord() : record, fn,
               data);
     };
@@ -317,14 +322,17 @@ kvs_status engine_txn(void* ctx, const kvs_call* call, const kvs_txn* request, k
   std::vector<kvs_upload*> uploads;
   Result<kv::Txn> txn = make_txn(*c, *t, engine, &uploads);
   if (!txn) return plugin::fill_error(err, txn.status());
+  using enum RequestMeter::Kind;
   TxnRequest admitted{frontend,
                       frontend->audit(*c, AuditAction::kTxn),
+                      frontend->meter(*c, "txn", uploads.empty() ? kLimited : kExempt),
                       std::move(*txn),
                       engine.gate().deadline_ms(*c),
                       c->flags,
                       done,
                       user};
   admitted.audit.add(admitted.txn);
+  admitted.meter->describe(admitted.txn);
   // Do this first: the completion may run, and close the uploads, before admit() returns.
   std::vector<kvs_upload*> newly_used;
   for (kvs_upload* upload : uploads) {
@@ -356,6 +364,7 @@ kvs_status engine_upload_open(void* ctx, const kvs_call* call, uint64_t total_by
   upload->total_bytes = total_bytes;
   upload->client = client_host(plugin::to_bytes(c->remote_address));
   upload->call.emplace(*c);
+  upload->is_exempt = c->exempt != 0;
   // Only an admitted caller may take a slot. The first chunk reports a refusal.
   const Verdict now = engine.gate().judge(*c, kUploadAccess);
   if (now.limited_user != 0) upload->client = "user " + std::to_string(now.limited_user);
@@ -395,14 +404,18 @@ kvs_status engine_upload_write(kvs_upload* u, const kvs_slice* chunk, kvs_done d
   // Each chunk gets the default timeout, because the total time depends on the size.
   const CallCopy kept = *u->call;  // the completion may close the upload
   const kvs_call call = kept.get();
-  ChunkRequest request{frontend,
-                       frontend->audit(call, AuditAction::kUpload),
-                       u->owner,
-                       std::move(parts),
-                       engine.gate().deadline_ms(call),
-                       call.flags,
-                       done,
-                       user};
+  using enum RequestMeter::Kind;
+  ChunkRequest request{
+      frontend,
+      frontend->audit(call, AuditAction::kUpload),
+      frontend->meter(call, "upload", u->is_exempt || owner_of(*u) ? kExempt : kLimited),
+      u->owner,
+      std::move(parts),
+      engine.gate().deadline_ms(call),
+      call.flags,
+      done,
+      user};
+  request.meter->add(0, chunk->len);
   return plugin::fill_error(err, engine.gate().admit(call, std::move(request)));
 }
 

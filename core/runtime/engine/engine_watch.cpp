@@ -52,8 +52,8 @@ kvs_status engine_watch_open(void* ctx, const kvs_call* call, const kvs_watch_op
   }
   // The oldest revision must not be revealed before the watch is allowed.
   const bool allow_compacted = (o->flags & KVS_WATCH_REPORT_COMPACTED) != 0 || !verdict.status.ok();
-  const Result<uint64_t> id =
-      service->open(std::move(*options), allow_compacted, verdict.limited_user, fn, user, out);
+  const Result<uint64_t> id = service->open(std::move(*options), allow_compacted,
+                                            verdict.limited_user, client_of(*c), fn, user, out);
   if (!id) return plugin::fill_error(err, audit.conclude(id.status()));
   const auto admit = [service, range, audit, watch = *id](Verdict last) {
     last.status = audit.conclude(audit_verdict(audit, last));

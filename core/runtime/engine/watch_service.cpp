@@ -1,5 +1,6 @@
 #include "runtime/engine/watch_service.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <optional>
 #include <utility>
@@ -10,6 +11,7 @@
 #include "base/log.hpp"
 #include "base/log_scope.hpp"
 #include "plugin/status.hpp"
+#include "runtime/clock.hpp"
 #include "runtime/engine/engine.hpp"
 #include "runtime/engine/engine_convert.hpp"
 
@@ -30,6 +32,10 @@ struct kvs_watch final : kvstore::kv::WatchListener {
   kvstore::node::runtime::Verdict verdict;
   std::optional<uint64_t> checked;  // the revision of the rules that allow it
   bool ended = false;
+  kvstore::node::runtime::ClientName client;
+  kvstore::node::runtime::Usage usage;  // not reported yet
+
+  kvstore::node::runtime::LoadSource source() const { return {client, "watch", options.range}; }
 
   void on_changes(std::span<const kvstore::kv::ChangeView> changes, uint64_t revision) override;
   void on_progress(uint64_t revision) override {
@@ -56,7 +62,9 @@ void kvs_watch::on_changes(std::span<const kvstore::kv::ChangeView> changes, uin
   events.clear();
   for (const ChangeView& change : changes) {
     kvs_event event = kvstore::node::runtime::event_to_abi(change);
+    usage.bytes += event.now.key.len + event.now.value.len;
     if (change.prev != nullptr) {
+      usage.bytes += change.prev->value.size();
       items.push_back(kvstore::node::runtime::item_to_abi(*change.prev));
       event.prev = &items.back();
     }
@@ -141,8 +149,8 @@ void WatchService::await_live_scan(uint64_t revision) {
 }
 
 Result<uint64_t> WatchService::open(kv::WatchOptions options, bool allow_compacted,
-                                    uint64_t limited_user, kvs_watch_fn fn, void* user,
-                                    kvs_watch** out) {
+                                    uint64_t limited_user, ClientName client, kvs_watch_fn fn,
+                                    void* user, kvs_watch** out) {
   const uint64_t oldest = machine_->oldest_watchable();
   const bool is_from_now = options.from_revision == 0;
   if (is_from_now) {
@@ -160,6 +168,7 @@ Result<uint64_t> WatchService::open(kv::WatchOptions options, bool allow_compact
   }
   watch->owner = gate_->parts().owner.lock();
   watch->service = this;
+  watch->client = std::move(client);
   watch->fn = fn;
   watch->user = user;
   watch->options = std::move(options);
@@ -245,6 +254,7 @@ void WatchService::run() {
     if (now < progress_due_ms_) continue;
     progress_due_ms_ = now + kProgressMs;
     hub_.report_progress();
+    report_load();
   }
   std::lock_guard lock(mutex_);
   running_ = false;
@@ -298,6 +308,8 @@ void WatchService::execute(const Command& command) {
     case Command::Kind::kClose:
       if (watch->watcher != nullptr) hub_.close(watch->watcher);
       open_.erase(watch->id);
+      report_usage(watch);
+      if (hub_.size() == 0) load_->set_lagging({});  // the thread may now sleep for long
       delete watch;
       break;
     case Command::Kind::kCancelAll: {
@@ -320,6 +332,8 @@ void WatchService::start_watch(kvs_watch* watch, Verdict verdict) {
   // The history that a new node has replayed since the watch was opened is not new.
   uint64_t& from = watch->options.from_revision;
   if (watch->is_from_now) from = std::max(from, gate_->first_catch_up().revision() + 1);
+  if (!watch->verdict.user.empty()) watch->client.user = watch->verdict.user;
+  watch->usage.calls = 1;
   watch->watcher = hub_.open(watch->options, watch);
   report_progress(watch);
 }
@@ -371,6 +385,27 @@ void WatchService::end_refused_watches() {
     if (watch->watcher == nullptr || watch->ended) continue;
     if (Status allowed = check_access(watch); !allowed.ok()) hub_.end(watch->watcher, allowed);
   }
+}
+
+void WatchService::report_usage(kvs_watch* watch) {
+  const Usage usage = std::exchange(watch->usage, {});
+  if (usage.calls != 0 || usage.bytes != 0) load_->add(watch->source(), usage, boot_time_ns());
+}
+
+// A watch lags if it lacks changes that already existed at the previous call.
+void WatchService::report_load() {
+  const uint64_t due = std::exchange(reported_revision_, seen_);
+  std::vector<std::pair<uint64_t, const kvs_watch*>> behind;
+  for (const auto& [id, watch] : open_) {
+    report_usage(watch);
+    const uint64_t at = watch->watcher != nullptr ? hub_.delivered_up_to(*watch->watcher) : seen_;
+    if (at < std::min(due, seen_)) behind.emplace_back(at, watch);
+  }
+  std::ranges::sort(behind);
+  behind.resize(std::min(behind.size(), LoadMonitor::kReportRows));
+  std::vector<LoadMonitor::LaggingWatch> lagging;
+  for (const auto& [at, watch] : behind) lagging.push_back({watch->source(), seen_ - at});
+  load_->set_lagging(std::move(lagging));
 }
 
 // Returns true if more work is ready.

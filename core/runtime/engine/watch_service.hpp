@@ -24,6 +24,7 @@
 #include "kv/watch/watch_hub.hpp"
 #include "runtime/auth/verdict.hpp"
 #include "runtime/fatal.hpp"
+#include "runtime/load/load_monitor.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -39,8 +40,11 @@ class WatchService {
                const kv::WatchLimits& limits, FatalFn fatal);
   ~WatchService();
 
-  // The gate must exist until stop() has returned.
-  void attach(Gate* gate) { gate_ = gate; }
+  // Both must exist until stop() has returned.
+  void attach(Gate* gate, LoadMonitor* load) {
+    gate_ = gate;
+    load_ = load;
+  }
   void start();
   void stop();
 
@@ -55,7 +59,7 @@ class WatchService {
   // CLOSED after cancel_all().
   // With allow_compacted, the callback reports COMPACTED instead. Returns an id for admit().
   Result<uint64_t> open(kv::WatchOptions options, bool allow_compacted, uint64_t limited_user,
-                        kvs_watch_fn fn, void* user, kvs_watch** out);
+                        ClientName client, kvs_watch_fn fn, void* user, kvs_watch** out);
   // Lets the watch deliver changes, or ends it with the verdict's status. It may already be closed.
   void admit(uint64_t id, Verdict verdict);
   void credit(kvs_watch* watch, uint32_t batches);
@@ -90,6 +94,8 @@ class WatchService {
   // Returns false if changes up to `last` must not be delivered. Then it ends the watch.
   bool may_deliver(kvs_watch* watch, uint64_t first, uint64_t last);
   void end_refused_watches();
+  void report_usage(kvs_watch* watch);
+  void report_load();
   bool step();
   void push(Command command);
   // Calls `fn` of the watch unless it is closed.
@@ -100,6 +106,7 @@ class WatchService {
   sdk::FairShare shares_{watches_max_};
   const FatalFn fatal_;
   Gate* gate_ = nullptr;
+  LoadMonitor* load_ = nullptr;
   std::atomic<uint64_t> watches_{0};
   std::atomic<uint64_t> revision_{0};
   std::atomic<bool> sleeping_{false};  // the thread waits for a new revision or a command
@@ -126,6 +133,7 @@ class WatchService {
   uint64_t seen_ = 0;
   bool failed_ = false;
   uint64_t progress_due_ms_ = 0;
+  uint64_t reported_revision_ = 0;  // the newest one at the last report_load()
   std::vector<kvs_item> items_;
   std::vector<kvs_origin> origins_;
   std::vector<kvs_event> events_;

@@ -7,6 +7,7 @@
 
 #include "base/log.hpp"
 #include "kv/commands/command_codec.hpp"
+#include "runtime/clock.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
@@ -34,12 +35,14 @@ uint64_t requested_compaction(const kv::LogEntry& e) {
   return e.kind == kv::LogEntry::Kind::kCommand ? kv::watchable_compaction(e.data) : 0;
 }
 
-void complete(CommittedProposal* proposal, raft::LogId id, kv::CommandResult result) {
+void complete(CommittedProposal* proposal, raft::LogId id, kv::CommandResult result,
+              uint64_t apply_ns) {
   ProposalOutcome outcome;
   outcome.code = result.code;
   outcome.message = result.message;
   outcome.committed = result.code == Code::kOk ? Committed::kYes : Committed::kNo;
   outcome.at = id;
+  outcome.apply_ns = apply_ns;
   outcome.result = std::move(result);
   proposal->finish(std::move(outcome));
 }
@@ -144,6 +147,7 @@ void ApplyThread::run(std::vector<Task>* tasks) {
 }
 
 Status ApplyThread::apply_group(std::span<ApplyBatch*> group) {
+  const uint64_t begin_ns = boot_time_ns();
   entries_.clear();
   for (const ApplyBatch* batch : group) {
     for (const raft::Entry& e : batch->entries) entries_.push_back(to_kv(e));
@@ -153,13 +157,15 @@ Status ApplyThread::apply_group(std::span<ApplyBatch*> group) {
     return s;
   }
   KVS_ASSERT(results_.size() == entries_.size());
+  const uint64_t apply_ns = boot_time_ns() - begin_ns;
   // Report before completing, so that a client that learns of a write can also read it.
   callbacks_.applied(report());
   callbacks_.advanced(machine_->revision());
   size_t start = 0;
   for (ApplyBatch* batch : group) {
     for (auto& [offset, proposal] : batch->proposals) {
-      complete(proposal.get(), batch->entries[offset].id, std::move(results_[start + offset]));
+      complete(proposal.get(), batch->entries[offset].id, std::move(results_[start + offset]),
+               apply_ns);
     }
     start += batch->entries.size();
   }

@@ -52,6 +52,9 @@ Status Replica::start(const Role& role) {
   start.options = options_.node;
   start.options.has_client_certificates = options_.auth.client_certificates;
   start.options.awaits_first_catch_up = [this] { return engine_->gate().catching_up(); };
+  start.options.report_load = [this](Bytes sort) {
+    return engine_->load().report(sort, boot_time_ns());
+  };
   start.options.raft.id = role.identity.id;
   if (start.options.raft.seed == 1) start.options.raft.seed = make_node_id().value;
   start.identity = role.identity;

@@ -83,8 +83,7 @@ Task<ClusterView> view_cluster_openly(Call& call) {
 }
 
 Task<ClusterView> view_cluster_linearizably(Call& call) {
-  const auto ignore = [](const Reader&) {};
-  co_await read(call, read_options(KVS_READ_LINEARIZABLE), ignore);
+  co_await await_readable(call, KVS_READ_LINEARIZABLE);
   ClusterView view = co_await view_cluster(call);
   co_return std::move(view);
 }

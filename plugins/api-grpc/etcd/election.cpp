@@ -53,6 +53,7 @@ Task<> proclaim(Call& call, const v3electionpb::ProclaimRequest& request,
 
 Task<> resign(Call& call, const v3electionpb::ResignRequest& request,
               v3electionpb::ResignResponse* response) {
+  call.set_exempt();
   pb::TxnRequest guarded = if_still_elected(request);
   guarded.add_success()->mutable_request_delete_range()->set_key(request.leader().key());
   pb::TxnResponse result;
@@ -110,6 +111,7 @@ Task<> follow_elected(Call& call, const QueueRange& queue, std::string_view key,
 }
 
 Task<> observe(Call& call, const LeaderRequest& request) {
+  call.set_exempt();
   const QueueRange queue(request.name());
   while (true) {
     co_await call.writable();

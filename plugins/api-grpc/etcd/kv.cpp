@@ -86,6 +86,8 @@ kvs_read_options read_options_for(const Call& call, const pb::RangeRequest& requ
 }
 
 Task<> handle_range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response) {
+  // `etcdctl endpoint health` reads this key.
+  if (request.key() == "health" && request.range_end().empty()) call.set_exempt();
   if (uses_weaker_default(call, request)) return range_by_default(call, request, response);
   return range(call, request, response);
 }

@@ -16,6 +16,7 @@ Task<> acquire_lock(Call& call, const v3lockpb::LockRequest& request,
 
 Task<> release_lock(Call& call, const v3lockpb::UnlockRequest& request,
                     v3lockpb::UnlockResponse* response) {
+  call.set_exempt();
   pb::DeleteRangeRequest deletion;
   deletion.set_key(request.key());
   pb::DeleteRangeResponse result;

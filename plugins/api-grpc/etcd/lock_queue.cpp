@@ -22,6 +22,7 @@ class UncancellableCall final : private Stream {
     metadata.deadline_ns = net::kNever;
     metadata.requires_leader = false;
     call_ = std::make_shared<Call>(&parent.scheduler(), static_cast<Stream*>(this), metadata);
+    call_->set_exempt();
   }
   UncancellableCall(const UncancellableCall&) = delete;
   ~UncancellableCall() { call_->release_memory(); }
@@ -186,6 +187,7 @@ Status translate_lock_error(const EngineError& error) {
 
 Task<Ownership> acquire(Call& call, const std::string& name, int64_t lease,
                         std::string_view value) {
+  call.set_exempt();
   const int64_t id = co_await lease_or_default(call, lease);
   Contender contender(call, name, id);
   co_await contender.join(value);

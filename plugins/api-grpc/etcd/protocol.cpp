@@ -61,6 +61,8 @@ Status translate(const EngineError& error) {
   // After "invalid auth token", clients would send the password again.
   if (error.code == "tls_required") return {Code::kFailedPrecondition, error.message};
   if (error.code == "standby") return {Code::kFailedPrecondition, error.message};
+  if (error.is_rate_limited())
+    return etcd_error(Code::kResourceExhausted, "too many requests: " + error.message);
   switch (error.status) {
     case KVS_E_COMPACTED:
       return etcd_error(Code::kOutOfRange, "mvcc: required revision has been compacted");
@@ -132,9 +134,9 @@ void set_header(const Call& call, uint64_t revision, pb::ResponseHeader* header)
 
 Task<uint64_t> await_applied(Call& call) {
   uint64_t revision = 0;
-  const auto take = [&](const Reader& reader) { revision = reader.revision(); };
   try {
-    co_await read(call, read_options(KVS_READ_LINEARIZABLE), take);
+    revision =
+        co_await api::read_revision(call, engine_call(call), read_options(KVS_READ_LINEARIZABLE));
   } catch (EngineError& error) {
     error.may_have_committed = true;
     throw;

@@ -34,9 +34,8 @@ Task<nlohmann::json> health_report(Call& call) {
 
 // Probes need no user.  If the engine refuses the read, the checks of `health` have to suffice.
 Task<> read_linearizably(Call& call) {
-  const auto nothing = [](const Reader&) {};
   try {
-    co_await read(call, read_options(KVS_READ_LINEARIZABLE), nothing);
+    co_await await_readable(call, KVS_READ_LINEARIZABLE);
   } catch (const EngineError& error) {
     if (!error.is_access_error()) throw;
   }

@@ -21,6 +21,7 @@ constexpr VerbMethod kVerbMethods[] = {
     {"RevokeLease", "lease.revoke"},
     {"ListLeases", "lease.list"},
     {"ClusterStatus", "cluster.status"},
+    {"Top", "load.top"},
     {"RemoveNode", "cluster.remove"},
     {"TransferLeader", "cluster.transfer"},
     {"Compact", "admin.compact"},

@@ -48,6 +48,7 @@ Task<> Call::serve() {
     status = Status(Code::kInternal, "internal error in " + method.path + ": " + error.what());
     context().host.log(KVS_LEVEL_ERROR, status.message);
   }
+  if (retry_after_ms_ != 0) co_await delay_refusal(retry_after_ms_);
   // The engine reports a deadline as a timeout, after which clients would retry.
   const bool has_timed_out = status.code == Code::kUnavailable || status.code == Code::kUnknown;
   if (has_timed_out && is_past_deadline()) status = deadline_exceeded();
@@ -66,6 +67,7 @@ void Call::fail_early(const Status& status) {
 
 void Call::add_code(EngineError* error) {
   explain(context().keyspaces.own(), keyspace_->group, error);
+  if (error->is_rate_limited()) retry_after_ms_ = error->retry_after_ms;
   if (error->status == KVS_E_UNAUTHENTICATED && error->code.empty())
     error->code = sdk::unauthenticated_code(engine_call(*this));
 }

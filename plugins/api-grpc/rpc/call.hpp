@@ -154,6 +154,7 @@ class Call : public api::Call {
   const Method* method_ = nullptr;
   std::atomic<uint64_t> reserved_bytes_{0};
   uint64_t piece_charge_ = 0;
+  uint64_t retry_after_ms_ = 0;  // of a rate limit
 };
 
 }  // namespace kvstore::grpc

@@ -75,6 +75,11 @@ Task<> read(Call& call, kvs_read_options options, api::OnReader fn, ReadCost cos
   return api::read(call, engine_call(call), options, std::move(fn), cost);
 }
 
+Task<> await_readable(Call& call, uint32_t consistency) {
+  return api::read(call, api::exempted(engine_call(call)), read_options(consistency),
+                   [](const Reader&) {});
+}
+
 std::string scan_step(const Call& call, const Reader& reader, const kvs_range& range,
                       uint32_t flags, uint64_t limit,
                       const std::function<void(const kvs_item&)>& on_item) {
@@ -149,9 +154,8 @@ Task<uint64_t> local_revision(Call& call) {
 
 // Opening a reader requires a user but no permission, and a stale one needs no leader.
 Task<> authenticate_client(Call& call) {
-  const auto ignore = [](const Reader&) {};
   try {
-    co_await read(call, read_options(KVS_READ_STALE), ignore);
+    co_await await_readable(call, KVS_READ_STALE);
   } catch (const EngineError& error) {
     // BUSY includes too many logins.  The request itself reports any other problem.
     if (error.status == KVS_E_UNAUTHENTICATED || error.status == KVS_E_BUSY) throw;
@@ -168,7 +172,7 @@ Task<std::string> read_value(Call& call, std::string_view key, uint64_t revision
   options.min_revision = revision;
   std::string value;
   const auto take = [&](const Reader& reader) { value = reader.value(key); };
-  co_await read(call, options, take);
+  co_await api::read(call, api::exempted(engine_call(call)), options, take);
   co_return std::move(value);
 }
 

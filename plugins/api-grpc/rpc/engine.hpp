@@ -23,6 +23,8 @@ kvs_call engine_call(Call& call);
 
 Task<> read(Call& call, kvs_read_options options, api::OnReader fn,
             ReadCost cost = ReadCost::kSmall);
+// Waits until a read of this consistency would be possible.  No rate limit applies.
+Task<> await_readable(Call& call, uint32_t consistency);
 // Delivers at most `limit` items (0: all) with their whole values, large ones included.  `flags` is
 // a set of KVS_OP_KEYS_ONLY and KVS_OP_REVERSE.  `on_item` must not use the reader.  A long scan
 // throws if the call is no longer active.

@@ -88,7 +88,7 @@ Task<> handle_download(Context& context, const Request& request, Exchange& excha
     // Read the first piece now, while a failure can still be reported with its own HTTP status.
     has_more = file->read(kSnapshotPieceBytes, &response.body);
   };
-  co_await api::read(exchange, call, options, open);
+  co_await api::read(exchange, api::exempted(call), options, open);
   response.content_type = "application/octet-stream";
   response.more_bytes.reset();
   const std::string keyspace = request.group == 0 ? "" : std::string(request.keyspace) + '-';

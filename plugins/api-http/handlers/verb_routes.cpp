@@ -102,6 +102,10 @@ void prepare_cluster_status(VerbCall& call) {
   if (call.params().boolean("health", false)) call.arguments["health"] = true;
 }
 
+void prepare_top(VerbCall& call) {
+  if (const std::string* sort = call.params().text("sort")) call.arguments["sort"] = to_utf8(*sort);
+}
+
 void prepare_admission(VerbCall& call) {
   call.arguments["learner"] = optional_boolean(call, "learner");
   require_string(call, "node_id");
@@ -221,6 +225,8 @@ const VerbRoute kVerbRoutes[] = {
     {"GET", "/api/v1/cluster/status", "cluster_status", "cluster.status",
      {.parameters = {"health"}, .prepare = prepare_cluster_status}},
     {"GET", "/api/v1/cluster/events", "cluster_activity", "event.list"},
+    {"GET", "/api/v1/cluster/top", "cluster_top", "load.top",
+     {.parameters = {"sort"}, .prepare = prepare_top}},
     {"POST", "/api/v1/cluster/nodes", "cluster_add", "cluster.add",
      {.body = {"node_id", "address", "learner", "host_only"}, .prepare = prepare_admission,
       .timeout_ms = kDefaultAdmissionMs, .deadline_slack_ms = kAdmissionSlackMs,

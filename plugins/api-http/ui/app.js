@@ -16,6 +16,7 @@ import { keyPage, newKeyPage } from "./pages/key.js";
 import { keysPage } from "./pages/keys.js";
 import { keyspacesPage } from "./pages/keyspaces.js";
 import { leasesPage } from "./pages/leases.js";
+import { loadPage } from "./pages/load.js";
 import { loginView } from "./pages/login.js";
 import { membersPage } from "./pages/members.js";
 import { overviewPage } from "./pages/overview.js";
@@ -30,6 +31,7 @@ import { loading } from "./widgets.js";
 // Name in the address -> [page, section of the navigation]
 const PAGES = new Map([
   ["overview", [overviewPage, "overview"]],
+  ["load", [loadPage, "overview"]],
   ["help", [helpPage, "overview"]],
   ["keys", [keysPage, "keys"]],
   ["key", [keyPage, "keys"]],

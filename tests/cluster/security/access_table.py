@@ -98,6 +98,7 @@ API = {
     "POST /cluster/replace": Row(
         MEMBERS, sends({"old": "node1", "new": "unknown"}), "cluster.replace", 404),
 
+    "GET /cluster/top": Row(MAINTAIN, verb="load.top"),
     "GET /admin/hash": Row(MAINTAIN, verb="admin.hash"),
     "POST /admin/compact": Row(MAINTAIN, sends({"revision": 2}), "admin.compact"),
     "POST /admin/bump-revision": Row(MAINTAIN, sends({"revision": 9000}), "admin.bump-revision"),
@@ -279,6 +280,7 @@ GRPC = service(
     Compact=Row(MAINTAIN, fields(revision=2)),
     BumpRevision=Row(MAINTAIN, fields(revision=9000)),
     Hash=Row(MAINTAIN),
+    Top=Row(MAINTAIN),
     TakeSnapshot=Row(MAINTAIN),
     SaveSnapshot=Row(BACKUP),
     Login=Row(ANYONE, fields(user="root", password=ROOT_PASSWORD)),

@@ -239,6 +239,9 @@ class Client {
   // "feature_level" and "previous".  Fails unless all members are connected and upgraded.
   Result<std::string> raise_feature_level();
 
+  // Returns the sources of the cluster's load as JSON.  `sort` is "time", "calls" or "bytes".
+  Result<std::string> top_json(const std::string& sort = "time");
+
   // Returns the health of the first server that responds.  An unhealthy server is not an error.
   Result<Health> health();
 

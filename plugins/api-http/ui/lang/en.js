@@ -212,6 +212,16 @@ export default {
   changeCount: (n, shown) => `Changes: ${n}${shown ? `. The newest ${shown} are shown.` : ""}`,
   gap: "Some changes are missing, because they were compacted before they could be read.",
 
+  load: {
+    title: "Sources of load", sort: "Sort by", address: "Address", node: "Node", range: "Range",
+    operation: "Operation", refused: "Refused", lag: "Revisions behind", duration: "Duration",
+    hidden: "(hidden)", missing: (names) => `The figures lack ${names}, which sent no report.`,
+    measures: { time: "Time", calls: "Calls", bytes: "Bytes" },
+    phases: { queue: "queue", consensus: "consensus", storage: "storage", sending: "sending" },
+    lists: { users: "Users", addresses: "Addresses", prefixes: "Prefixes",
+      watches: "Lagging watches", slow: "Slow requests" },
+  },
+
   // Leases
   leaseId: "Lease ID", leaseNamed: (id) => `Lease ${id}`, timeLeft: "Time left",
   newLease: "New lease", noLeases: "No leases", noLeaseKeys: "This lease has no keys",

@@ -209,6 +209,16 @@ export default {
   changeCount: (n, shown) => `共 ${n} 次变更${shown ? `，显示最新的 ${shown} 次` : ""}`,
   gap: "部分变更在读取之前已被压缩，无法显示。",
 
+  load: {
+    title: "负载来源", sort: "排序依据", address: "地址", node: "节点", range: "范围",
+    operation: "操作", refused: "已拒绝", lag: "落后的修订数", duration: "耗时",
+    hidden: "（已隐藏）", missing: (names) => `${names} 未返回报告，未计入统计。`,
+    measures: { time: "耗时", calls: "调用", bytes: "字节" },
+    phases: { queue: "排队", consensus: "共识", storage: "存储", sending: "发送" },
+    lists: { users: "用户", addresses: "地址", prefixes: "前缀",
+      watches: "落后的监听", slow: "慢请求" },
+  },
+
   // Leases
   leaseId: "租约 ID", leaseNamed: (id) => `租约 ${id}`, timeLeft: "剩余时间",
   newLease: "新建租约", noLeases: "没有租约", noLeaseKeys: "此租约没有关联的键",

@@ -5,7 +5,7 @@ import { combine, refreshStats, STEP_MS } from "../stats.js";
 import { recentEvents } from "./events.js";
 import { memberTable } from "./members.js";
 import {
-  ago, assess, cluster, consoleUrl, facts, get, h, icon, link, list, mayPrefix, measure,
+  ago, assess, can, cluster, consoleUrl, facts, get, h, icon, link, list, mayPrefix, measure,
   milliseconds, notice, number, refreshCluster, repeat, segments, select, showName, size, t, toText,
 } from "./shared.js";
 
@@ -98,6 +98,7 @@ function activity(signal) {
     const missing = shown().filter((name) => members.get(name).error);
     return [
       h("div.section-head", h("h2", t.activity), h("div.actions",
+        can("maintain") && h("a", { href: link("load") }, t.load.title),
         select(chosen, "member", { "": t.wholeCluster, ...names },
           { "aria-label": t.activityOf, onchange: () => update() }),
         segments(t.period, { 5: `5 ${t.minutes}`, 15: `15 ${t.minutes}`, 60: `1 ${t.hours}` },

@@ -41,6 +41,7 @@ struct EngineError : std::exception {
   const char* what() const noexcept override { return message.c_str(); }
   // Returns true if the engine has refused the user.
   bool is_access_error() const { return status == KVS_E_UNAUTHENTICATED || status == KVS_E_DENIED; }
+  bool is_rate_limited() const { return code == "rate_limited"; }
 
   kvs_status status;
   std::string message;

@@ -1,0 +1,172 @@
+#include "runtime/load/load_monitor.hpp"
+
+#include <algorithm>
+#include <initializer_list>
+
+#include <nlohmann/json.hpp>
+
+#include "base/log.hpp"
+#include "base/log_scope.hpp"
+#include "kv/range.hpp"
+#include "node/json_bytes.hpp"
+#include "runtime/clock.hpp"
+
+namespace kvstore::node::runtime {
+namespace {
+
+using nlohmann::ordered_json;
+
+constexpr uint64_t kMillisecondNs = 1'000'000;
+constexpr size_t kShownKeyBytesMax = 256;
+
+// Returns the first `depth` folders of the key.  A leading slash does not count as one.
+Bytes folders_of(Bytes key, uint64_t depth) {
+  size_t end = 0;
+  for (; depth > 0; --depth) {
+    const size_t slash = key.find('/', std::max<size_t>(end, 1));
+    if (slash >= kShownKeyBytesMax) break;
+    end = slash + 1;
+  }
+  return key.substr(0, end);
+}
+
+void describe_range(const kv::Range& range, ordered_json* out) {
+  const kv::KeyInterval keys(range);
+  const bool is_long = std::max(range.key.size(), range.end.size()) > kShownKeyBytesMax;
+  if (is_long || keys.upper == sdk::end_of_prefix(keys.lower)) {
+    set_bytes("prefix", keys.lower.substr(0, kShownKeyBytesMax), out);
+  } else if (range.kind == kv::Range::Kind::kKey) {
+    set_bytes("key", range.key, out);
+  } else {
+    set_bytes("start", keys.lower, out);
+    if (!keys.upper.empty()) set_bytes("end", keys.upper, out);
+  }
+}
+
+ordered_json describe_source(const LoadSource& source) {
+  ordered_json out{{"user", source.client.user},
+                   {"address", source.client.address},
+                   {"operation", source.operation}};
+  if (source.range) describe_range(*source.range, &out);
+  return out;
+}
+
+ordered_json describe_request(const LoadSource& source, const RequestCost& cost) {
+  ordered_json out = describe_source(source);
+  out["keys"] = cost.keys;
+  out["bytes"] = cost.bytes;
+  out["total_ms"] = cost.total_ns() / kMillisecondNs;
+  out["queue_ms"] = cost.queue_ns / kMillisecondNs;
+  out["consensus_ms"] = cost.consensus_ns / kMillisecondNs;
+  out["storage_ms"] = cost.storage_ns / kMillisecondNs;
+  out["sending_ms"] = cost.sending_ns / kMillisecondNs;
+  return out;
+}
+
+// Keeps the quotes of a text only if it could be mistaken for several fields.
+std::string log_value(const ordered_json& value) {
+  const std::string text = text_of(value);
+  const bool is_plain = value.is_string() && text.find_first_of(" \\=") == std::string::npos;
+  return is_plain ? text.substr(1, text.size() - 2) : text;
+}
+
+// `names` are those of the label's parts.  Whatever follows them is a prefix.
+ordered_json describe_usage(Bytes label, std::initializer_list<const char*> names,
+                            const Usage& usage, double seconds) {
+  ordered_json out;
+  size_t end = 0;
+  for (const char* name : names) {
+    end = label.find('\0');
+    out[name] = label.substr(0, end);
+    label.remove_prefix(end == Bytes::npos ? label.size() : end + 1);
+  }
+  if (end != Bytes::npos) set_bytes("prefix", label, &out);
+  out["calls_per_s"] = static_cast<double>(usage.calls) / seconds;
+  out["bytes_per_s"] = static_cast<double>(usage.bytes) / seconds;
+  out["time_ms_per_s"] = static_cast<double>(usage.time_ns) / kMillisecondNs / seconds;
+  out["refused_per_s"] = static_cast<double>(usage.refused) / seconds;
+  return out;
+}
+
+}  // namespace
+
+void LoadMonitor::advance(uint64_t now_ns) {
+  const uint64_t period = now_ns / kPeriodNs;
+  if (period <= period_) return;
+  previous_ = std::exchange(current_, {});
+  if (period != period_ + 1) previous_ = {};
+  period_ = period;
+}
+
+void LoadMonitor::add(const LoadSource& source, const Usage& usage, uint64_t now_ns) {
+  const ClientName& client = source.client;
+  const std::lock_guard lock(mutex_);
+  advance(now_ns);
+  current_.users.add(client.user, usage);
+  current_.addresses.add(label_.assign(client.address).append(1, '\0').append(client.user), usage);
+  label_.assign(client.user).append(1, '\0').append(source.operation);
+  if (source.range)
+    label_.append(1, '\0').append(folders_of(source.range->key, options_->prefix_depth));
+  current_.prefixes.add(label_, usage);
+}
+
+void LoadMonitor::record_if_slow(const LoadSource& source, const RequestCost& cost,
+                                 uint64_t now_ns) {
+  if (cost.total_ns() < options_->slow_ms * kMillisecondNs) return;
+  std::unique_lock lock(mutex_);
+  for (size_t i = 0; i < slow_.size() && slow_[i].at_ns + 1'000 * kMillisecondNs > now_ns; ++i) {
+    if (slow_[i].source.client == source.client || i + 1 == kSlowPerSecondMax) {
+      ++skipped_slow_;
+      return;
+    }
+  }
+  if (slow_.size() == kReportRows) slow_.pop_back();
+  slow_.push_front({source, cost, now_ns, SystemClock().wall_ms()});
+  const uint64_t skipped = std::exchange(skipped_slow_, 0);
+  lock.unlock();
+
+  if (!options_->logs_slow) return;
+  const ordered_json request = describe_request(source, cost);
+  std::string fields;
+  for (const auto& [name, value] : request.items()) fields += ' ' + name + '=' + log_value(value);
+  const LogScope scope(&keyspace_);
+  KVS_LOG(kWarn, "load", "slow request{} skipped={}", fields, skipped);
+}
+
+void LoadMonitor::set_lagging(std::vector<LaggingWatch> watches) {
+  const std::lock_guard lock(mutex_);
+  lagging_.swap(watches);
+}
+
+std::string LoadMonitor::report(Bytes sort, uint64_t now_ns) {
+  std::unique_lock lock(mutex_);
+  advance(now_ns);
+  Period sum = previous_;
+  const Period current = current_;
+  const std::deque<SlowRequest> slow = slow_;
+  const std::vector<LaggingWatch> lagging = lagging_;
+  lock.unlock();
+
+  const Usage::Measure by = sort == "calls"   ? &Usage::calls
+                            : sort == "bytes" ? &Usage::bytes
+                                              : &Usage::time_ns;
+  const double seconds = static_cast<double>(kPeriodNs + now_ns % kPeriodNs) / 1e9;
+  ordered_json out = ordered_json::object();
+  const auto add_list = [&](const char* list, UsageTable Period::*table,
+                            std::initializer_list<const char*> names) {
+    (sum.*table).add(current.*table);
+    for (const auto& [label, usage] : (sum.*table).largest(by, kReportRows))
+      out[list].push_back(describe_usage(label, names, usage, seconds));
+  };
+  add_list("users", &Period::users, {"user"});
+  add_list("addresses", &Period::addresses, {"address", "user"});
+  add_list("prefixes", &Period::prefixes, {"user", "operation"});
+  for (const SlowRequest& request : slow)
+    out["slow"].emplace_back(describe_request(request.source, request.cost))["time_ms"] =
+        request.unix_ms;
+  for (const LaggingWatch& watch : lagging)
+    out["watches"].emplace_back(describe_source(watch.source))["lag_revisions"] = watch.revisions;
+  return text_of(out);
+}
+
+}  // namespace kvstore::node::runtime
