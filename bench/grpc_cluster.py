@@ -20,9 +20,12 @@ def make_certificates(folder: Path) -> None:
         harness.fail("openssl is missing; run scripts/install-deps --dev")
     signed = ("-CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1 "
               "-addext extendedKeyUsage=serverAuth,clientAuth")
-    for name, flags in ("ca", "-addext keyUsage=keyCertSign"), ("member", signed), ("client", signed):
+    (folder / "other").mkdir()  # a second client
+    (folder / "other/ca.crt").symlink_to("../ca.crt")
+    for name, path in ("ca", "ca"), ("member", "member"), ("client", "client"), ("other", "other/client"):
+        flags = "-addext keyUsage=keyCertSign" if name == "ca" else signed
         command = (f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={name} "
-                   f"-keyout {name}.key -out {name}.crt {flags}")
+                   f"-keyout {path}.key -out {path}.crt {flags}")
         subprocess.run(command.split(), cwd=folder, check=True, capture_output=True)
 
 
@@ -76,11 +79,11 @@ class Load:
 
 
 @contextlib.contextmanager
-def preloaded(cluster: harness.Cluster, *arguments: object) -> Iterator[Load]:
+def preloaded(cluster: harness.Cluster, *arguments: object, tls_folder: str = "") -> Iterator[Load]:
     """Starts grpc-load, and waits until it has written its keys."""
     if not shutil.which(GRPC_LOAD):
         harness.fail(f"{GRPC_LOAD} is missing; run scripts/build release kvstore grpc-load")
-    tls = ["--tls", str(cluster.dir)] if isinstance(cluster, TlsCluster) else []
+    tls = ["--tls", str(cluster.dir / tls_folder)] if isinstance(cluster, TlsCluster) else []
     with subprocess.Popen([GRPC_LOAD, *map(str, arguments), *tls, "--wait"], text=True,
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         try:
