@@ -56,7 +56,7 @@ constexpr const char* kExamples[] = {
     "keyspace move events node1 node4 --wait",
     "keyspace rebalance --wait",
     "keyspace recover events --dry-run",
-    "top --sort bytes",
+    "top --sort calls",
     "feature-level status",
     "feature-level raise",
     "snapshot save state.snapshot",

@@ -172,8 +172,8 @@ struct Options {
   bench::Config bench;
   bool preload = false;
   double max_error_percent = 1;
-  std::string sort = "time";  // top
-  uint64_t rows = 5;          // top
+  std::string sort = "bytes";  // top
+  uint64_t rows = 5;           // top
   AuditFilter audit;
   client::HistoryOptions history;
   bool dry_run = false;       // delete, import, undo

@@ -30,7 +30,7 @@ def load(browser, cluster, node):
         return "<b>/busy/*" in browser.text(("table", "Prefixes"))
 
     browser.click("link", "Sources of load")
-    browser.click("button", "Bytes")
+    browser.click("button", "Calls")
     browser.wait("the prefix", is_listed)
     audit(browser, "load")
     browser.click("link", "Overview", ("navigation", "Path"))

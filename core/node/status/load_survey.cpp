@@ -109,7 +109,7 @@ void LoadSurvey::own(ControlPtr control) const {
 
 void LoadSurvey::top(ControlPtr control) {
   JsonFields args(control->json);
-  const std::string sort = args.string("sort", "time");
+  const std::string sort = args.string("sort", "bytes");
   if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
   if (sort != "time" && sort != "calls" && sort != "bytes")
     return control->fail(invalid_argument("'sort' must be time, calls or bytes"));

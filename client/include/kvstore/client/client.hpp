@@ -240,7 +240,7 @@ class Client {
   Result<std::string> raise_feature_level();
 
   // Returns the sources of the cluster's load as JSON.  `sort` is "time", "calls" or "bytes".
-  Result<std::string> top_json(const std::string& sort = "time");
+  Result<std::string> top_json(const std::string& sort = "bytes");
 
   // Returns the health of the first server that responds.  An unhealthy server is not an error.
   Result<Health> health();

@@ -58,7 +58,7 @@ function card(title, columns, rows) {
 
 /** @param {{signal: AbortSignal}} page */
 export function loadPage({ signal }) {
-  let sort = "time";
+  let sort = "bytes";
   /** @type {Row | null} */
   let report = null;
   const task = repeat(signal, 1000, async (/** @type {AbortSignal} */ signal) => {
