@@ -76,8 +76,7 @@ class BatchRun {
       running.push_back(run_piece(std::move(piece)));
     }
     co_await when_all(&running);
-    // The first pieces start together.  If a rate limit has admitted one, it admits all of them
-    // now.
+    // The first pieces start together.  Once one is admitted, the others are exempt.
     if (rate_refusal_ && !call_.is_exempt()) throw EngineError(*rate_refusal_);
     is_interrupted_ = bounds_.is_separate && !undone_.empty();
     check_refusals();
@@ -267,9 +266,9 @@ class BatchRun {
   const IdempotentRequest* const idempotent_;
   BatchOutcomes* const outcomes_;
 
-  uint64_t units_ = 0;  // counted over all waves
-  std::deque<Piece> queue_;
-  std::optional<EngineError> rate_refusal_;      // unsubmitted pieces of the current wave
+  uint64_t units_ = 0;                           // counted over all waves
+  std::deque<Piece> queue_;                      // unsubmitted pieces of the current wave
+  std::optional<EngineError> rate_refusal_;      // the latest refusal by a rate limit
   std::unordered_set<std::string_view> undone_;  // keys with an operation left for a retry
   size_t replayed_ops_ = 0;                      // executed by an earlier attempt
   std::optional<EngineError> refusal_;           // the first UNAUTHENTICATED

@@ -26,7 +26,7 @@ class HistoryCall {
   // at least as new as the view.
   Result<kvs_status> run(kv::View& view, uint64_t revision, const kv::auth::Rules& rules,
                          const Output& output);
-  // What run() has delivered.
+  // The number and the size of the events that run() has delivered.
   uint64_t events() const { return events_; }
   uint64_t bytes() const { return bytes_; }
 
