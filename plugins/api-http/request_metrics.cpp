@@ -9,6 +9,8 @@ constexpr std::string_view kNoRoute = "none";
 // Limits label cardinality. There are few error codes, but the engine guarantees no bound.
 constexpr size_t kErrorCodesMax = 100;
 constexpr const char* kOtherErrors = "other";
+// These get their histograms on first use, to keep a scrape small.  Queries may rely on the others.
+constexpr std::string_view kRareRoutes[] = {"cluster_top"};
 
 // Returns the label `kind` of the route's latency histogram, or null if it has none.
 const char* latency_kind(const Route& route) {
@@ -37,8 +39,10 @@ void RequestMetrics::add_route(const Route* route, std::string_view name) {
   by_route_[route] = &series;
   series.labels = "," + sdk::metric_label("route", name);
   const char* kind = route != nullptr ? latency_kind(*route) : nullptr;
-  series.seconds = seconds_.create(
-      kind != nullptr ? series.labels + "," + sdk::metric_label("kind", kind) : series.labels);
+  series.latency_labels =
+      kind != nullptr ? series.labels + "," + sdk::metric_label("kind", kind) : series.labels;
+  if (std::ranges::count(kRareRoutes, name) == 0)
+    series.seconds = seconds_.create(series.latency_labels);
 }
 
 void RequestMetrics::count_response(RouteSeries* series, int http_status,
@@ -60,7 +64,8 @@ void RequestMetrics::count(const Route* route, int http_status, const std::strin
                            uint64_t elapsed_ns) {
   RouteSeries* const series = by_route_.at(route);
   count_response(series, http_status, error_code);
-  seconds_.observe_ns(series->seconds, elapsed_ns);
+  const auto labels = [series] { return series->latency_labels; };
+  seconds_.observe_ns(seconds_.find(&series->seconds, labels), elapsed_ns);
 }
 
 void RequestMetrics::count_background(int http_status, const std::string& error_code) {

@@ -36,8 +36,9 @@ class RequestMetrics {
   static constexpr int kStatusMin = 200, kStatusMax = 599;
   struct RouteSeries {
     std::string labels;
+    std::string latency_labels{};
     std::array<net::Series, kStatusMax - kStatusMin + 1> requests{};
-    uint64_t seconds = 0;
+    net::Series seconds{};
   };
   void add_route(const Route* route, std::string_view name);
   void count_response(RouteSeries* series, int http_status, const std::string& error_code);
