@@ -202,6 +202,7 @@ def test_data_that_differs():
         first, second, third = cluster.nodes
         create(first, "events")
         fill(first, "events")
+        await_agreement(first, "events")
         with rebuilt(first, "events"), under_writes(second, first, "events"):
             first.stop()
             change_unnoticed(first, b"cold")
@@ -211,11 +212,13 @@ def test_data_that_differs():
         equal(ok(first, "GET", "/keyspaces/events/kv/cold?raw"), VALUE)
 
         # Each part has a majority, but no two members are equal.
+        first.stop()  # as the leader, it could continue a pass that has already compared "a"
         for node, key in (second, b"a"), (third, b"cold"):
             node.stop()
             change_unnoticed(node, key)
-        second.start()
-        third.start()
+        for node in cluster.nodes:
+            node.start()
+        cluster.leader()
         await_status(first, "no majority agrees")
         equal(list(cluster.dir.glob("*/replicas/*/DAMAGED")), [])
 
