@@ -5,7 +5,7 @@ kvs_library(kvstore_kv
     auth/records.cpp auth/rules.cpp
     commands/command_codec.cpp commands/fingerprint.cpp commands/result_codec.cpp commands/validate.cpp
     records/catalog_record.cpp records/history.cpp records/lease_records.cpp records/record.cpp records/system_records.cpp
-    records/alarms.cpp records/namespace_records.cpp records/version_links.cpp
+    records/alarms.cpp records/namespace_records.cpp records/version_hints.cpp records/version_links.cpp
     apply/access_check.cpp apply/batch.cpp apply/compactor.cpp apply/empty_ranges.cpp apply/lease_revoker.cpp apply/leases.cpp
     apply/namespaces.cpp apply/renewal.cpp apply/replayer.cpp apply/requests.cpp apply/state_machine.cpp apply/txn_compare.cpp apply/txn_executor.cpp apply/uploads.cpp
     mirror/base.cpp mirror/event_log.cpp mirror/feed.cpp mirror/feed_applier.cpp mirror/feed_reader.cpp mirror/queries.cpp

@@ -13,6 +13,8 @@
 
 namespace kvstore::kv {
 
+class VersionHints;
+
 struct WriteOp {
   // kAppendStored follows a kPut, and extends its value with the value that `key` had before it.
   // Only for a store that shares_values().
@@ -83,6 +85,8 @@ class View {
   }
   // Use a cursor to seek or to interleave iterations.  Otherwise scan() is cheaper.
   virtual Result<std::unique_ptr<Cursor>> cursor(const ScanOptions& options) = 0;
+  // Those of its store.
+  virtual const VersionHints* hints() const { return nullptr; }
 };
 
 // The current state, with a single writer.  [apply-thread], except open_view(): [any-thread].
@@ -102,6 +106,8 @@ class Store {
   // Atomically and durably replaces all tables and the mark.  An error of `pairs` changes nothing.
   virtual Status replace_all(const PairSource& pairs, const AppliedMark& applied) = 0;
   virtual Result<std::unique_ptr<View>> open_view() = 0;
+  // Null if the store has none.
+  virtual VersionHints* hints() { return nullptr; }
 };
 
 }  // namespace kvstore::kv

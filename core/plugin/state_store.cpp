@@ -39,6 +39,7 @@ struct StateHandle {
   const CallLatency restore_commit_latency{calls, "restore_commit"};
   const CallLatency stats_latency{calls, "stats"};
   std::function<bool()> release_view;
+  kv::VersionHints* hints = nullptr;
   std::atomic<int> children{0};  // open views and restores
   std::atomic<bool> has_restore{false};
   std::atomic<bool> is_replacing{false};
@@ -125,6 +126,7 @@ class StateView final : public kv::View {
   Status scan(const kv::ScanOptions& options, const kv::ScanSink& sink) override;
   Status scan_heads(const kv::ScanOptions& options, const kv::HeadScanSink& sink) override;
   Result<std::unique_ptr<kv::Cursor>> cursor(const kv::ScanOptions& options) override;
+  const kv::VersionHints* hints() const override { return state_->hints; }
 
  private:
   friend class StateCursor;
@@ -416,6 +418,14 @@ Result<std::unique_ptr<kv::View>> StateStore::open_view() {
 
 void StateStore::set_release_view(std::function<bool()> release) {
   handle_->release_view = std::move(release);
+}
+
+void StateStore::set_hints(kv::VersionHints* hints) {
+  handle_->hints = hints;
+}
+
+kv::VersionHints* StateStore::hints() {
+  return handle_->hints;
 }
 
 Result<Restore> StateStore::restore() {

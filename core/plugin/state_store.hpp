@@ -79,6 +79,10 @@ class StateStore final : public kv::Store {
   // is held. It runs on any thread that opens a view. Set it before other threads use the store.
   void set_release_view(std::function<bool()> release);
 
+  // Borrows `hints`.  Set them before other threads use the store.
+  void set_hints(kv::VersionHints* hints);
+  kv::VersionHints* hints() override;
+
   // BUSY while another restore is open.
   Result<Restore> restore();
   // Waits until no other restore is open.  [apply-thread]

@@ -4,6 +4,7 @@
 #include <atomic>
 #include <mutex>
 
+#include "kv/records/version_hints.hpp"
 #include "plugin/api.hpp"
 #include "runtime/clock.hpp"
 #include "runtime/data_dir/ballast.hpp"
@@ -84,11 +85,12 @@ struct Server::Impl {
   std::atomic<const char*> stop_step{"the first step"};
 
   EngineBudgets budgets{options.limits};
+  kv::VersionHints version_hints;
   GateResources gate_resources{&clock};
   ThreadPool pool;
   PeerMetrics peer_metrics{options.metrics};
-  Replica replica{{&options, &clock, &host, &transport, &peer_metrics, &budgets, &gate_resources,
-                   &pool, &stop_step, std::make_shared<SnapshotSlots>(),
+  Replica replica{{&options, &clock, &host, &transport, &peer_metrics, &budgets, &version_hints,
+                   &gate_resources, &pool, &stop_step, std::make_shared<SnapshotSlots>(),
                    std::bind_front(&Impl::on_view, this),
                    std::bind_front(&Impl::save_identity, this),
                    [this](const Status& why) { fatal(why, /*is_in_default=*/true); },

@@ -111,9 +111,11 @@ inline kv::Head head_of(Bytes value, size_t bytes_max) {
 
 class MemoryView final : public kv::View {
  public:
-  explicit MemoryView(std::shared_ptr<const MemoryData> data, size_t head_bytes = SIZE_MAX)
-      : data_(std::move(data)), head_bytes_(head_bytes) {}
+  explicit MemoryView(std::shared_ptr<const MemoryData> data, size_t head_bytes = SIZE_MAX,
+                      const kv::VersionHints* hints = nullptr)
+      : data_(std::move(data)), head_bytes_(head_bytes), hints_(hints) {}
 
+  const kv::VersionHints* hints() const override { return hints_; }
   Result<kv::AppliedMark> applied() override { return data_->applied; }
 
   Status get(uint32_t table, Bytes key, const kv::GetSink& sink) override {
@@ -163,6 +165,7 @@ class MemoryView final : public kv::View {
 
   std::shared_ptr<const MemoryData> data_;
   size_t head_bytes_;
+  const kv::VersionHints* hints_;
   bool is_in_get_ = false;  // a plugin's view cannot be used from the sink of its get()
 };
 
@@ -218,8 +221,10 @@ class MemoryStore final : public kv::Store {
   }
 
   Result<std::unique_ptr<kv::View>> open_view() override {
-    return std::unique_ptr<kv::View>(std::make_unique<MemoryView>(share(), head_bytes));
+    return std::unique_ptr<kv::View>(
+        std::make_unique<MemoryView>(share(), head_bytes, version_hints));
   }
+  kv::VersionHints* hints() override { return version_hints; }
 
   // The next write fails with this and has no effect.
   void fail_next_write(Status status) {
@@ -246,6 +251,7 @@ class MemoryStore final : public kv::Store {
 
   // If lowered, the store shares values, and delivers heads of this size.
   size_t head_bytes = SIZE_MAX;
+  kv::VersionHints* version_hints = nullptr;
 
   // For assertions by the writing thread: the mark and the number of operations of each write.
   std::vector<uint64_t> write_marks;

@@ -8,6 +8,7 @@
 #include "kv/commands/txn_tree.hpp"
 #include "kv/commands/validate.hpp"
 #include "kv/records/history.hpp"
+#include "kv/records/version_hints.hpp"
 #include "kv/records/version_links.hpp"
 
 namespace kvstore::kv {
@@ -305,6 +306,8 @@ bool TxnExecutor::put(const Op& op, Bytes value, uint32_t number, OpResult* out)
     superseded_[slot.change].value_kept = true;
   }
   if (op.upload_id != 0) consumed_.push_back(op.upload_id);
+  if (VersionHints* hints = batch_.store().hints(); hints != nullptr && slot.present)
+    hints->add(slot.key, record);
   slot.present = true;
   slot.record = record;
   batch_.ops().push_back(

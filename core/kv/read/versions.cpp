@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "kv/records/history.hpp"
+#include "kv/records/version_hints.hpp"
 #include "kv/records/version_links.hpp"
 
 namespace kvstore::kv {
@@ -69,7 +70,7 @@ Status VersionFinder::find(Bytes key, uint64_t at, Visit visit, SearchPath* path
     }
   }
   bool settled = false;
-  std::optional<ChangePosition> older;
+  std::optional<Start> older;
   Status record_status;
   Status newest = view_.get(kTableUser, key, [&](Bytes bytes) {
     read_bytes_ += key.size() + bytes.size();
@@ -80,16 +81,31 @@ Status VersionFinder::find(Bytes key, uint64_t at, Visit visit, SearchPath* path
       settled = true;
       visit(*record);
     } else if (record->create_revision <= at) {
-      older = change_towards(*record, at);
+      older = start_of(key, *record, at);
     }
   });
   if (!newest.ok() && newest.code() != Code::kNotFound) return newest;
   if (settled || !record_status.ok()) return record_status;
-  return older ? follow(key, *older, at, visit, path) : find_deleted(key, at, visit, path);
+  if (!older) return find_deleted(key, at, visit, path);
+  return path != nullptr ? follow(key, older->link, at, visit, path)
+                         : search(key, *older, at, visit);
 }
 
 Status VersionFinder::find_older(Bytes key, const Record& newest, uint64_t at, Visit visit) {
-  return follow(key, change_towards(newest, at), at, visit);
+  return search(key, start_of(key, newest, at), at, visit);
+}
+
+VersionFinder::Start VersionFinder::start_of(Bytes key, const Record& newest, uint64_t at) const {
+  const VersionHints* const hints = view_.hints();
+  return {change_towards(newest, at),
+          hints != nullptr ? hints->find(key, newest, at) : std::nullopt};
+}
+
+// Any change of the key after `at` leads to the right version, and follow() refuses other changes.
+Status VersionFinder::search(Bytes key, const Start& start, uint64_t at, Visit visit) {
+  const bool has_shortcut = start.hint && start.hint->revision < start.link.revision;
+  if (has_shortcut && follow(key, *start.hint, at, visit).ok()) return Status();
+  return follow(key, start.link, at, visit);
 }
 
 Status VersionFinder::find_deleted(Bytes key, uint64_t at, Visit visit, SearchPath* path) {

@@ -39,6 +39,13 @@ class VersionFinder {
   uint64_t read_bytes() const { return read_bytes_; }
 
  private:
+  // The changes at which a search can begin.
+  struct Start {
+    ChangePosition link;
+    std::optional<ChangePosition> hint;  // closer to the goal, but possibly wrong
+  };
+  Start start_of(Bytes key, const Record& newest, uint64_t at) const;
+  Status search(Bytes key, const Start& start, uint64_t at, Visit visit);
   Status follow(Bytes key, ChangePosition from, uint64_t at, Visit visit,
                 SearchPath* path = nullptr);
 

@@ -106,6 +106,7 @@ Status Replica::recover_node(Start* start, bool salvages) {
       kv::StateMachine::open(&state_store_, options_.node.feature_level_max);
   if (!opened) return opened.status();
   machine_ = std::move(*opened);
+  state_store_.set_hints(process_.version_hints);
   machine_->observe_keys(&key_counts_);
   stores_.upgrade_state(machine_->feature_level(), &state_store_);
   Result<raft::Restored> restored =

@@ -36,6 +36,7 @@ class Replica final : private ObserverPort {
     plugin::Transport* transport;
     PeerMetrics* peer_metrics;  // null except in `default`
     EngineBudgets* budgets;
+    kv::VersionHints* version_hints;
     GateResources* gate_resources;
     ThreadPool* pool;
     std::atomic<const char*>* stop_step;  // see Server::stop_step()

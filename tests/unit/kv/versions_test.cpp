@@ -1,0 +1,142 @@
+// Goal: a search finds the version of any revision, with few reads.
+// Method: chosen and random histories of one key, with and without hints.
+#include "kv/read/versions.hpp"
+
+#include <map>
+#include <random>
+
+#include "kv/records/version_hints.hpp"
+#include "value_at.hpp"
+
+namespace kvstore::kv::test::versions_test {
+
+TEST_CASE("every version of a key is found with few reads") {
+  // Counts the changes that are read.
+  class CountingView final : public View {
+   public:
+    explicit CountingView(std::unique_ptr<View> view) : view_(std::move(view)) {}
+    Result<AppliedMark> applied() override { return view_->applied(); }
+    Status get(uint32_t table, Bytes key, const GetSink& sink) override {
+      reads += table == kTableChanges ? 1 : 0;
+      return view_->get(table, key, sink);
+    }
+    Status scan(const ScanOptions& options, const ScanSink& sink) override {
+      return view_->scan(options, sink);
+    }
+    Result<std::unique_ptr<Cursor>> cursor(const ScanOptions& options) override {
+      return view_->cursor(options);
+    }
+    const VersionHints* hints() const override { return view_->hints(); }
+    int reads = 0;
+
+   private:
+    std::unique_ptr<View> view_;
+  };
+
+  constexpr uint64_t kVersions = 2000;
+  int reads_max = 2 * 11;  // 2 log2(kVersions)
+  VersionHints hints, few_hints(1024);
+  Machine m;
+  SUBCASE("by its links") {}
+  SUBCASE("by its hints") {
+    m.store.version_hints = &hints;
+    reads_max = 1;
+  }
+  SUBCASE("after most hints were dropped") {
+    m.store.version_hints = &few_hints;
+  }
+  std::vector<Command> puts;
+  for (uint64_t i = 1; i <= kVersions; i++) {
+    // The key is not always first in its revision, and some revisions do not change it.
+    puts.push_back(txn({put("other", ""), put("k", std::to_string(puts.size() + 1))}));
+    if (i % 7 == 0) puts.push_back(txn({put("other", "")}));
+    if (i % 5 == 0) puts.push_back(txn({put("k", std::to_string(puts.size() + 1))}));
+  }
+  m.apply(puts);
+  CountingView view(std::move(m.store.open_view()).value());
+  const uint64_t newest = m.machine->revision();
+  uint64_t expected = newest;
+  for (uint64_t at = newest; at > 0; at--) {
+    while (expected > at || std::get<Txn>(puts[expected - 1]).then_ops.back().range.key != "k")
+      expected--;
+    view.reads = 0;
+    std::string value;
+    REQUIRE(read_item(view, at == newest ? 0 : at, "k", [&](const ItemView& item) {
+              value = item.value;
+              return true;
+            }).ok());
+    REQUIRE(value == std::to_string(expected));
+    REQUIRE(view.reads <= reads_max);
+  }
+
+  // Reading all versions in order, as a watch does, costs about two reads each.
+  view.reads = 0;
+  uint64_t found = 0;
+  auto read = read_changes(view, {1, 0}, {.range = key_range("k")}, [&](const ChangeView& c) {
+    found++;
+    return c.now.value == std::to_string(c.revision);
+  });
+  REQUIRE(read.ok());
+  CHECK_FALSE(read->more);
+  CHECK(found >= kVersions);
+  CHECK(view.reads <= static_cast<int>(3 * found));
+}
+
+TEST_CASE("the hints of another store never lead to a wrong version") {
+  std::mt19937 random(7);
+  VersionHints hints;
+  for (int round = 0; round < 100; round++) {
+    Machine machines[2];
+    std::map<Machine*, std::vector<std::string>> values;  // by revision, from 1
+    for (Machine& m : machines) {
+      m.store.version_hints = &hints;
+      for (int i = 0; i < 60; i++) {
+        const std::string value = std::to_string(random());
+        const auto dice = i == 0 ? 1 : random() % 40;
+        std::vector<Op> ops = {put("other", value)};
+        if (dice == 0) ops = {del(all()), put("k", value)};
+        if (dice % 3 != 0) ops.insert(dice % 3 == 1 ? ops.begin() : ops.end(), put("k", value));
+        m.apply(ops);
+        values[&m].push_back(ops.size() == 2 ? value : values[&m].back());
+      }
+    }
+    for (const auto& [m, expected] : values) {
+      for (uint64_t at = 1; at < expected.size(); at++)
+        REQUIRE(value_at(*m, "k", at) == expected[at - 1]);
+    }
+  }
+}
+
+TEST_CASE("reusing the previous search path finds every version, even of a recreated key") {
+  std::mt19937 random(7);
+  for (int round = 0; round < 200; round++) {
+    Machine m;
+    std::vector<std::string> expected = {"not_found"};
+    while (expected.size() < 60) {
+      const std::string value = std::to_string(expected.size());
+      const auto dice = random() % 6;
+      const bool exists = expected.back() != "not_found";
+      std::vector<Op> ops = {put("other", value)};
+      if (dice == 0) ops = {put("other", value), del("k")};
+      if (dice == 1) ops = {del(all()), put("k", value)};
+      if (dice > 2) ops.push_back(put("k", value));
+      m.apply(ops);
+      expected.push_back(dice == 0               ? "not_found"
+                         : dice == 1 || dice > 2 ? value
+                         : exists                ? expected.back()
+                                                 : "not_found");
+    }
+    auto view = m.store.open_view();
+    VersionFinder finder(view->get());
+    VersionFinder::SearchPath way;
+    for (uint64_t at = 1; at < expected.size(); at += random() % 3) {
+      std::string value = "not_found";
+      const Status s = finder.find(
+          "k", at, [&](const Record& record) { value = record.value; }, &way);
+      REQUIRE((s.ok() || s.code() == Code::kNotFound));
+      REQUIRE(value == expected[at]);
+    }
+  }
+}
+
+}  // namespace kvstore::kv::test::versions_test
