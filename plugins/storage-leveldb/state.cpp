@@ -136,14 +136,23 @@ kvs_status View::get(uint32_t table, std::string_view key, sdk::ValueSink out) {
 
 void Iter::fill(sdk::PairSink& out) {
   const ValueList& values = *layers_.values;
-  for (; it_.valid(); it_.next()) {
-    const std::optional<Reference> reference = values.parse(it_.value());
-    const auto read = [&](char* value) { values.read(*reference, value); };
-    const bool fits = reference ? out.add_read(it_.key(), reference->value_bytes(), read)
+  std::vector<BodyRead> reads;
+  std::vector<std::pair<size_t, size_t>> targets;  // the pair and the offset in its value
+  for (size_t pair = 0; it_.valid(); it_.next(), ++pair) {
+    std::optional<Reference> reference = values.parse(it_.value());
+    const auto defer = [&](char* value) {
+      const std::string_view head = std::exchange(reference->head, {});
+      targets.emplace_back(pair, head.copy(value, head.size()));
+      reads.push_back({*reference});
+    };
+    const bool fits = reference ? out.add_read(it_.key(), reference->value_bytes(), defer)
                                 : out.add(it_.key(), it_.value());
     if (!fits) break;
   }
   it_.check_status();
+  for (size_t i = 0; i < reads.size(); ++i)
+    reads[i].out = out.value_at(targets[i].first) + targets[i].second;
+  values.read_all(reads);
 }
 
 void Iter::fill_heads(sdk::PairSink& out) {

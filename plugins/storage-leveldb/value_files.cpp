@@ -32,6 +32,8 @@ constexpr uint64_t kFileBytesMax = 1u << 30;
 constexpr uint64_t kWritebackStepBytes = 1u << 20;
 // Where nothing compresses, it is tried for one byte in this many.
 constexpr uint64_t kBackoffMax = 64;
+// Copying this much in vain is cheaper than another system call.
+constexpr uint64_t kReadGapBytesMax = 4096;
 
 constexpr size_t kMarkerBytes = 8;
 constexpr size_t kPositionBytes = 24;
@@ -47,6 +49,17 @@ void append_be(Int number, std::string* out) {
   char bytes[sizeof number];
   put_be(bytes, number);
   out->append(bytes, sizeof bytes);
+}
+
+void unpack(const Reference& reference, const char* stored, char* body) {
+  size_t bytes = 0;
+  if (reference.stored_bytes == reference.body_bytes) {
+    std::copy_n(stored, reference.stored_bytes, body);
+  } else if (!snappy::GetUncompressedLength(stored, reference.stored_bytes, &bytes) ||
+             bytes != reference.body_bytes ||
+             !snappy::RawUncompress(stored, reference.stored_bytes, body)) {
+    throw damaged("a value in file " + std::to_string(reference.file) + " cannot be decompressed");
+  }
 }
 
 }  // namespace
@@ -125,25 +138,29 @@ uint64_t ValueFile::sync(bool* is_new) {
   return synced_bytes_ = written;
 }
 
-void ValueFile::read(const Reference& reference, char* out) const {
-  const auto fail = [&](const std::string& why) {
-    return damaged(path_ + ": the value at offset " + std::to_string(reference.offset) + why);
-  };
-  for (size_t size = 0; size < reference.stored_bytes;) {
-    const ssize_t n = ::pread(fd_.get(), out + size, reference.stored_bytes - size,
-                              static_cast<off_t>(reference.offset + size));
+sdk::Error ValueFile::damage_at(uint64_t offset, const std::string& why) const {
+  return damaged(path_ + ": the value at offset " + std::to_string(offset) + why);
+}
+
+void ValueFile::read(uint64_t offset, std::span<char> out) const {
+  for (size_t size = 0; size < out.size();) {
+    const ssize_t n =
+        ::pread(fd_.get(), &out[size], out.size() - size, static_cast<off_t>(offset + size));
     const int error = errno;
-    if (n == 0) throw fail(" is truncated");
+    if (n == 0) throw damage_at(offset, " is truncated");
     if (n > 0) {
       size += static_cast<size_t>(n);
     } else if (sdk::is_data_loss(error)) {
-      throw fail(std::string(" cannot be read: ") + std::strerror(error));
+      throw damage_at(offset, std::string(" cannot be read: ") + std::strerror(error));
     } else if (error != EINTR) {
       throw sdk::system_error("read", path_, error);
     }
   }
-  if (sdk::crc32c(out, reference.stored_bytes) != reference.checksum)
-    throw fail(" has a wrong checksum");
+}
+
+void ValueFile::verify(const Reference& reference, const char* stored) const {
+  if (sdk::crc32c(stored, reference.stored_bytes) != reference.checksum)
+    throw damage_at(reference.offset, " has a wrong checksum");
 }
 
 // ---- ValueList
@@ -173,18 +190,47 @@ void ValueList::read(const Reference& reference, char* out) const {
   if (reference.stored_bytes == reference.body_bytes) return read_stored(reference, out);
   std::string stored(reference.stored_bytes, '\0');
   read_stored(reference, stored.data());
-  size_t bytes = 0;
-  if (!snappy::GetUncompressedLength(stored.data(), stored.size(), &bytes) ||
-      bytes != reference.body_bytes || !snappy::RawUncompress(stored.data(), stored.size(), out)) {
-    throw damaged("a value in file " + std::to_string(reference.file) + " cannot be decompressed");
-  }
+  unpack(reference, stored.data(), out);
 }
 
 void ValueList::read_stored(const Reference& reference, char* out) const {
+  const ValueFile& file = file_of(reference);
+  file.read(reference.offset, {out, reference.stored_bytes});
+  file.verify(reference, out);
+}
+
+void ValueList::read_all(std::span<BodyRead> reads) const {
+  std::ranges::sort(reads, {}, [](const BodyRead& one) {
+    return std::pair(one.reference.file, one.reference.offset);
+  });
+  for (size_t count = 0; !reads.empty(); reads = reads.subspan(count)) {
+    const Reference& first = reads.front().reference;
+    uint64_t end = first.offset;
+    for (count = 0; count < reads.size(); ++count) {
+      const Reference& next = reads[count].reference;
+      if (next.file != first.file || next.offset > end + kReadGapBytesMax) break;
+      end = std::max(end, uint64_t{next.offset} + next.stored_bytes);
+    }
+    if (count == 1) {
+      read(first, reads.front().out);
+      continue;
+    }
+    const ValueFile& file = file_of(first);
+    const auto run = std::make_unique_for_overwrite<char[]>(end - first.offset);
+    file.read(first.offset, {run.get(), end - first.offset});
+    for (const auto& [reference, out] : reads.first(count)) {
+      const char* const stored = run.get() + (reference.offset - first.offset);
+      file.verify(reference, stored);
+      unpack(reference, stored, out);
+    }
+  }
+}
+
+const ValueFile& ValueList::file_of(const Reference& reference) const {
   const auto file = files.find(reference.file);
   if (file == files.end())
     throw damaged("a value is in the unknown file " + std::to_string(reference.file));
-  file->second->read(reference, out);
+  return *file->second;
 }
 
 std::string ValueList::sync() const {

@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -34,6 +35,11 @@ struct Reference {
   uint64_t value_bytes() const { return head.size() + body_bytes; }
 };
 
+struct BodyRead {
+  Reference reference;  // without a head
+  char* out = nullptr;
+};
+
 // Concurrency: one thread may append while another one syncs, and any number read.
 // Errors: throws sdk::Error.
 class ValueFile {
@@ -52,10 +58,12 @@ class ValueFile {
   void drop_tail();
   // Returns the durable size.  If the file is new, sets *is_new: its directory needs a sync too.
   uint64_t sync(bool* is_new);
-  // Copies the stored bytes to `out`.  Throws CORRUPT if they are damaged.
-  void read(const Reference& reference, char* out) const;
+  // These throw CORRUPT if the bytes are missing or damaged.
+  void read(uint64_t offset, std::span<char> out) const;
+  void verify(const Reference& reference, const char* stored) const;
 
  private:
+  sdk::Error damage_at(uint64_t offset, const std::string& why) const;
   void begin_writeback();
 
   const std::string path_;
@@ -79,6 +87,9 @@ struct ValueList {
   void read(const Reference& reference, char* out) const;
   // The same for the body as it is stored.
   void read_stored(const Reference& reference, char* out) const;
+  // Like read() for each, with one system call for neighbours.  Reorders `reads`.
+  void read_all(std::span<BodyRead> reads) const;
+  const ValueFile& file_of(const Reference& reference) const;
   // Makes the files durable, and returns the record that lists them.
   std::string sync() const;
   uint64_t bytes() const;

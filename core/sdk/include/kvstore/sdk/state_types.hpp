@@ -101,6 +101,9 @@ class PairSink {
     read(bytes_.data() + bytes_.size() - bytes);
     return true;
   }
+  // Returns the value of pair `i` of this call, so that it can be written after add_read() instead.
+  // Adding a pair invalidates the pointer.
+  char* value_at(size_t i) { return bytes_.data() + ends_.at(2 * i); }
   // Like add(), in fill_heads().
   bool add_head(std::string_view key, const Head& head) {
     if (!add(key, head.bytes)) return false;
