@@ -16,9 +16,9 @@ namespace {
 
 constexpr size_t kRecordBytes = SSL3_RT_MAX_PLAIN_LENGTH;
 // The plain bytes that one call of write() encrypts.
-constexpr size_t kWriteBytesMax = 4 * kRecordBytes;
+constexpr size_t kWriteBytesMax = 8 * kRecordBytes;
 // Limits the alerts that wait for a side that provokes them and does not read.
-constexpr size_t kOutputBytesMax = 4 * kWriteBytesMax;
+constexpr size_t kOutputBytesMax = 2 * kWriteBytesMax;
 // These limit the time of one call of read(), whatever the other side sends.
 constexpr int kRecordsPerReadMax = 64;
 constexpr int kControlMessagesPerReadMax = 32;
@@ -43,6 +43,11 @@ bool is_host_name(const char* name) {
   in_addr address{};
   return *name != '\0' && std::strlen(name) <= TLSEXT_MAXLEN_host_name &&
          std::strchr(name, ':') == nullptr && ::inet_pton(AF_INET, name, &address) != 1;
+}
+
+// ERR_clear_error() visits every slot of the queue, even if it is empty.
+void clear_errors() {
+  if (ERR_peek_error() != 0) ERR_clear_error();
 }
 
 bool is_certificate_alert(int reason) {
@@ -347,7 +352,7 @@ kvs_status Session::read(std::span<uint8_t> room, kvs_tls_progress* out, kvs_err
   const size_t output_before = output_.size();
   control_messages_ = 0;
   socket_drained_ = wants_input_ = false;
-  ERR_clear_error();
+  clear_errors();
   size_t bytes = 0;
   for (int i = 0; i < kRecordsPerReadMax && bytes < room.size() && !input_ended_; ++i) {
     size_t got = 0;
@@ -403,7 +408,7 @@ void Session::encrypt(std::span<const kvs_slice> parts) {
   for (size_t i = 0; i < parts.size() && total < kWriteBytesMax; ++i) total += parts[i].len;
   total = std::min(total, kWriteBytesMax);
   output_.reserve(output_.size() + total + (total / kRecordBytes + 1) * kRecordOverheadMax);
-  ERR_clear_error();
+  clear_errors();
   char joined[kRecordBytes];
   std::string_view rest;
   for (size_t next = 0; unreported_ < total;) {
