@@ -139,7 +139,10 @@ void RaftNode::Impl::record_contact(Progress& peer, const Message& reply) {
   peer.space_low = reply.space_low;
   peer.is_bystander = reply.is_bystander;
   if (peer.reverted) return;
-  peer.round_acked = std::max(peer.round_acked, std::min(reply.read_round, read_round_));
+  if (const uint64_t round = std::min(reply.read_round, read_round_); round > peer.round_acked) {
+    peer.is_spare = !peer.voter || confirmed_round() >= round;
+    peer.round_acked = round;
+  }
   peer.promise_ms = reply.promise_ms;
   peer.token = reply.token;
   confirm_reads();
@@ -244,6 +247,7 @@ void RaftNode::Impl::handle_heartbeat_reply(const Message& message) {
 
 void RaftNode::Impl::handle(PeerUnreachable& event) {
   Progress* peer = role_ == Role::kLeader ? find_peer(event.peer) : nullptr;
+  if (peer != nullptr && !peer->is_spare) ask_spare_peers();
   if (peer == nullptr || peer->state != State::kReplicate) return;
   peer->become_probe();
   peer->pause(0);

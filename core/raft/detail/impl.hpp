@@ -159,6 +159,7 @@ struct RaftNode::Impl {
   void enqueue_read(const PendingRead& read);
   void start_read_round();
   void run_reads();
+  void ask_spare_peers();
   void confirm_reads();
   void complete_read(const PendingRead& read, Code code, Index index);
   void fail_reads();

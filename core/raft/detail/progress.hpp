@@ -63,6 +63,7 @@ struct Progress {
   Index commit_sent;        // the commit index last sent to the peer
   uint64_t round_sent = 0;  // the latest read round sent
   uint64_t round_acked = 0;
+  bool is_spare = false;  // a quorum had confirmed round_acked before this peer did
   // From the peer's latest reply.
   uint64_t promise_ms = 0;
   uint64_t token = 0;

@@ -1,5 +1,6 @@
 // Linearizable reads without a log entry: ReadIndex (§6.4), batched in rounds.
 #include <algorithm>
+#include <utility>
 
 #include "raft/detail/impl.hpp"
 
@@ -45,8 +46,22 @@ void RaftNode::Impl::run_reads() {
   confirm_reads();
   while (!reads_.waiting.empty() && reads_.batches.empty() && is_ready()) {
     start_read_round();
-    broadcast_heartbeats();
+    for (Progress& peer : peers_) {
+      // A peer that reads needs the commit index, which the heartbeat carries.
+      const auto is_own = [&](const PendingRead& read) { return read.from == peer.id; };
+      if (!peer.is_spare || std::ranges::any_of(reads_.batches.back().reads, is_own))
+        send_heartbeat(peer);
+    }
     confirm_reads();  // a quorum of one confirms immediately
+  }
+}
+
+// One of the peers that were fastest may have failed.
+void RaftNode::Impl::ask_spare_peers() {
+  for (Progress& peer : peers_) {
+    const bool was_spare = std::exchange(peer.is_spare, false);
+    if (was_spare && !reads_.batches.empty() && peer.heartbeat_round < read_round_)
+      send_heartbeat(peer);
   }
 }
 

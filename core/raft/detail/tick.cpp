@@ -46,6 +46,7 @@ void RaftNode::Impl::tick_leader() {
     transfer_target_ = kNoNode;
   }
   for (Progress& peer : peers_) tick_peer(peer);
+  if (!heartbeat && !reads_.batches.empty()) ask_spare_peers();
   if (!heartbeat) return;
   heartbeat_elapsed_ = 0;
   // The new round also confirms reads whose own round was lost.

@@ -303,6 +303,33 @@ TEST_CASE("thesis 6.4: a read waits for a round that began after it, and for the
   CHECK(node.out.reads[0].index == Index{1});
 }
 
+TEST_CASE("thesis 6.4: a read asks the fastest quorum, and the others if that fails") {
+  Options options = test_options();
+  options.heartbeat_ticks = 3;
+  NodeFixture node(voters({1, 2, 3}), {}, {}, options);
+  node.lead();
+  node.step(ReadIndexRequest{7});
+  const uint64_t round = node.sent(Type::kHeartbeat, 2)->read_round;
+  node.acknowledge(3, 1, round);
+  node.acknowledge(2, 1, round);
+  node.step(ReadIndexRequest{8});
+  CHECK(node.sent(Type::kHeartbeat, 3));
+  CHECK_FALSE(node.sent(Type::kHeartbeat, 2));
+  SUBCASE("it stalls") {
+    node.tick();
+  }
+  SUBCASE("it disconnects") {
+    node.step(PeerUnreachable{{3}});
+  }
+  CHECK(node.out.reads.empty());
+  REQUIRE(node.sent(Type::kHeartbeat, 2));
+  node.acknowledge(2, 1, node.sent(Type::kHeartbeat, 2)->read_round);
+  REQUIRE(node.out.reads.size() == 1);
+  CHECK(node.out.reads[0].token == 8);
+  node.step(ReadIndexRequest{9});
+  CHECK(node.sent(Type::kHeartbeat, 2));
+}
+
 TEST_CASE("thesis 6.4: learners and unknown peers confirm nothing") {
   NodeFixture node(with_learner(voters({1, 2, 3}), 4));
   node.lead();
