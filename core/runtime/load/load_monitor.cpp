@@ -1,6 +1,7 @@
 #include "runtime/load/load_monitor.hpp"
 
 #include <algorithm>
+#include <cmath>
 #include <initializer_list>
 
 #include <nlohmann/json.hpp>
@@ -18,6 +19,7 @@ using nlohmann::ordered_json;
 
 constexpr uint64_t kMillisecondNs = 1'000'000;
 constexpr size_t kShownKeyBytesMax = 256;
+constexpr double kHeavyBytesPerSecond = 32e6;
 
 // Returns the first `depth` folders of the key.  A leading slash does not count as one.
 Bytes folders_of(Bytes key, uint64_t depth) {
@@ -70,6 +72,12 @@ std::string log_value(const ordered_json& value) {
   return is_plain ? text.substr(1, text.size() - 2) : text;
 }
 
+std::string log_fields(const ordered_json& object) {
+  std::string fields;
+  for (const auto& [name, value] : object.items()) fields += ' ' + name + '=' + log_value(value);
+  return fields;
+}
+
 // `names` are those of the label's parts.  Whatever follows them is a prefix.
 ordered_json describe_usage(Bytes label, std::initializer_list<const char*> names,
                             const Usage& usage, double seconds) {
@@ -88,6 +96,18 @@ ordered_json describe_usage(Bytes label, std::initializer_list<const char*> name
   return out;
 }
 
+// The requests of a flood can each be fast, because they wait in the buffers of their connections.
+void log_if_heavy(const UsageTable& prefixes, double seconds) {
+  for (const auto& [label, usage] : prefixes.largest(&Usage::bytes, 1)) {
+    if (static_cast<double>(usage.bytes) < kHeavyBytesPerSecond * seconds) continue;
+    ordered_json row = describe_usage(label, {"user", "operation"}, usage, seconds);
+    for (ordered_json& value : row) {
+      if (value.is_number()) value = std::llround(value.get<double>());
+    }
+    KVS_LOG(kWarn, "load", "heavy load{}", log_fields(row));
+  }
+}
+
 }  // namespace
 
 void LoadMonitor::advance(uint64_t now_ns) {
@@ -96,6 +116,9 @@ void LoadMonitor::advance(uint64_t now_ns) {
   previous_ = std::exchange(current_, {});
   if (period != period_ + 1) previous_ = {};
   period_ = period;
+  if (!options_->logs_slow) return;
+  const LogScope scope(&keyspace_);
+  log_if_heavy(previous_.prefixes, kPeriodNs / 1e9);
 }
 
 void LoadMonitor::add(const LoadSource& source, const Usage& usage, uint64_t now_ns) {
@@ -126,9 +149,7 @@ void LoadMonitor::record_if_slow(const LoadSource& source, const RequestCost& co
   lock.unlock();
 
   if (!options_->logs_slow) return;
-  const ordered_json request = describe_request(source, cost);
-  std::string fields;
-  for (const auto& [name, value] : request.items()) fields += ' ' + name + '=' + log_value(value);
+  const std::string fields = log_fields(describe_request(source, cost));
   const LogScope scope(&keyspace_);
   KVS_LOG(kWarn, "load", "slow request{} skipped={}", fields, skipped);
 }

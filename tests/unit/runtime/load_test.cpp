@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "runtime/load/load_monitor.hpp"
+#include "support/captured_log.hpp"
 
 namespace kvstore::node::runtime::load_test {
 namespace {
@@ -96,6 +97,25 @@ TEST_CASE_FIXTURE(Monitored, "one client cannot fill the list of slow requests")
   for (uint64_t i = 0; i < 100; ++i)
     monitor.record_if_slow(get("a", "k"), {.queue_ns = kSecond}, kNow + i * kSecond);
   CHECK(report(kNow)["slow"].size() == LoadMonitor::kReportRows);
+}
+
+TEST_CASE_FIXTURE(Monitored, "the slow log names a flood of fast requests") {
+  test::CapturedLog log;
+  uint64_t now_ns = kNow;
+  const auto run_period = [&](uint64_t bytes) {
+    monitor.add(get("victim", "app/k"), {5'000, 5'000, 50 * kSecond}, now_ns);
+    monitor.add(get("reports", "jobs/k"), {500, bytes, kSecond}, now_ns);
+    report(now_ns += 5 * kSecond);
+  };
+  run_period(500'000'000);
+  options->logs_slow = true;
+  run_period(100'000'000);
+  CHECK(log.lines.empty());
+  run_period(500'000'000);
+  REQUIRE(log.lines.size() == 1);
+  CHECK(
+      log.lines[0].ends_with("heavy load user=reports operation=get prefix=jobs/ calls_per_s=100 "
+                             "bytes_per_s=100000000 time_ms_per_s=200 refused_per_s=0"));
 }
 
 }  // namespace

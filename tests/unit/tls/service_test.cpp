@@ -2,20 +2,13 @@
 // Method: changes the files of a service, and passes it times in the future.
 #include <openssl/crypto.h>
 
-#include "base/log.hpp"
 #include "fixture.hpp"
+#include "support/captured_log.hpp"
 
 namespace kvstore::tls_test {
 namespace {
 
-struct CapturedLog : LogSink {
-  CapturedLog() { set_log_sink(this); }
-  ~CapturedLog() override { set_log_sink(nullptr); }
-  bool enabled(LogLevel, const char*) override { return true; }
-  void write(LogLevel, const char*, const std::string& line) override { lines.push_back(line); }
-
-  std::vector<std::string> lines;
-};
+using test::CapturedLog;
 
 struct Pem {
   uint64_t generation = 0;
