@@ -166,6 +166,7 @@ void drop(const kvs_rx_message& m) {
   if (m.payload.release != nullptr) m.payload.release(m.payload.owner);
 }
 
+template <auto kEvent>
 void on_messages(void* ctx, const kvs_rx_message* m, uint32_t n) noexcept {
   CheckedTransport& t = transport_of(ctx);
   if (n == 0 || m == nullptr) {
@@ -184,7 +185,7 @@ void on_messages(void* ctx, const kvs_rx_message* m, uint32_t n) noexcept {
     }
   }
   if (good.empty()) return;
-  t.host_events->on_messages(t.host_events->ctx, good.data(), static_cast<uint32_t>(good.size()));
+  (t.host_events->*kEvent)(t.host_events->ctx, good.data(), static_cast<uint32_t>(good.size()));
 }
 
 void on_peer(void* ctx, const kvs_peer_event* e) noexcept {
@@ -265,7 +266,9 @@ kvs_transport_events make_events(CheckedTransport* transport) {
   kvs_transport_events events{};
   events.struct_size = sizeof events;
   events.ctx = transport;
-  events.on_messages = on_messages;
+  events.on_messages = on_messages<&kvs_transport_events::on_messages>;
+  if (KVS_HAS(transport->host_events, process_messages))
+    events.process_messages = on_messages<&kvs_transport_events::process_messages>;
   events.on_peer = on_peer;
   events.on_handshake = on_handshake;
   events.on_stream = on_stream;

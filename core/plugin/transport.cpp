@@ -49,13 +49,14 @@ constexpr uint32_t kPeerEventBytesMin = offsetof(kvs_peer_event, message) + size
 constexpr uint32_t kHandshakeBytesMin = offsetof(kvs_handshake, principal);
 constexpr uint32_t kStreamInfoBytesMin = offsetof(kvs_stream_info, header) + sizeof(kvs_slice);
 
+template <auto kEvent>
 void on_messages(void* ctx, const kvs_rx_message* m, uint32_t n) noexcept {
   std::vector<RxMessage> messages;
   messages.reserve(n);
   for (const kvs_rx_message& one : std::span(m, n)) {
     messages.push_back({one.from, one.lane, one.flags, adopt(one.payload)});
   }
-  static_cast<TransportHandle*>(ctx)->events->on_messages(messages);
+  (static_cast<TransportHandle*>(ctx)->events->*kEvent)(messages);
 }
 
 void on_peer(void* ctx, const kvs_peer_event* e) noexcept {
@@ -98,7 +99,8 @@ kvs_transport_events make_events(TransportHandle* handle) {
   kvs_transport_events events{};
   events.struct_size = sizeof events;
   events.ctx = handle;
-  events.on_messages = on_messages;
+  events.on_messages = on_messages<&TransportEvents::on_messages>;
+  events.process_messages = on_messages<&TransportEvents::process_messages>;
   events.on_peer = on_peer;
   events.on_handshake = on_handshake;
   events.on_stream = on_stream;

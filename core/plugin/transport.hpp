@@ -40,12 +40,14 @@ class RxStream {
 };
 
 // Transport callbacks. They run concurrently on the plugin's threads, between start() and stop().
-// They must return quickly and must not call back into the transport.
+// They must return quickly.  Only process_messages() may call back into the transport.
 class TransportEvents {
  public:
   virtual ~TransportEvents() = default;
   // The messages may be moved from.
   virtual void on_messages(std::span<RxMessage> messages) = 0;
+  // The same on a thread that the plugin lends to the host.
+  virtual void process_messages(std::span<RxMessage> messages) { on_messages(messages); }
   // The event's slices are borrowed.
   virtual void on_peer(const kvs_peer_event& event) = 0;
   // Validates a handshake. For an incoming connection, returns the id under which its messages are

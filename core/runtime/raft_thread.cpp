@@ -28,37 +28,74 @@ struct RaftThread::Impl final : RaftLoop::Member, std::enable_shared_from_this<I
       std::lock_guard lock(mutex);
       if (stopped) return false;
       fn(&inbox);
-      held = held || more;
-      wake = !more && !std::exchange(armed, true);
+      (more ? held : due) = true;
+      wake = !more && arm();
     }
     if (wake) wake_loop();
     return true;
   }
 
+  // Returns true if the caller must wake the loop.  Requires `mutex`.
+  bool arm() { return due && !running && !stopped && !std::exchange(armed, true); }
+
   void end_calls() {
     {
       std::lock_guard lock(mutex);
-      if (!held || std::exchange(armed, true)) return;
+      due = due || held;
+      if (!arm()) return;
     }
     wake_loop();
   }
 
-  void wake_loop() {
-    loop->post([self = shared_from_this()] {
-      std::lock_guard lock(self->node_mutex);
-      self->run_inbox();
-    });
+  void run_calls() {
+    {
+      std::lock_guard lock(mutex);
+      if (!held) return;
+      due = true;
+      if (running) return;
+    }
+    std::unique_lock lock(node_mutex, std::try_to_lock);
+    if (!lock) return end_calls();
+    // The threads that a round wakes often respond before it ends.  More rounds would keep the
+    // caller from its own work.
+    if (run_inbox()) run_inbox();
+    end_rounds();
   }
 
-  // The caller holds node_mutex.  Returns false before start() and after stop().
-  bool run_inbox() {
+  void wake_loop() {
+    loop->post([self = shared_from_this()] { self->on_wake(); });
+  }
+
+  void on_wake() {
+    std::lock_guard lock(node_mutex);
+    {
+      std::lock_guard inbox_lock(mutex);
+      armed = false;
+    }
+    run_inbox();
+    end_rounds();
+  }
+
+  // Leaves the work that has arrived during the last round to the loop.  Requires node_mutex.
+  void end_rounds() {
+    {
+      std::lock_guard lock(mutex);
+      running = false;
+      if (node == nullptr || !arm()) return;
+    }
+    wake_loop();
+  }
+
+  // Runs a round if work is due, or for a tick.  Returns false otherwise, before start() and after
+  // stop().  The caller holds node_mutex, and must call end_rounds().
+  bool run_inbox(bool is_tick = false) {
     Inbox taken;
     {
       std::lock_guard lock(mutex);
-      woke_early = node == nullptr;
-      if (stopped || woke_early) return false;
+      if (stopped || node == nullptr || !(due || is_tick)) return false;
       std::swap(taken, inbox);
-      armed = held = false;
+      due = held = false;
+      running = true;
     }
     const LogScope scope(&keyspace);
     for (auto& work : taken.work) work();
@@ -78,10 +115,11 @@ struct RaftThread::Impl final : RaftLoop::Member, std::enable_shared_from_this<I
   void tick() override {
     std::lock_guard lock(node_mutex);
     // The loop runs nothing if the tick was already due.
-    if (!run_inbox()) return;
+    if (!run_inbox(/*is_tick=*/true)) return;
     const LogScope scope(&keyspace);
     node->tick();
     finish_round();
+    end_rounds();
   }
 
   RaftLoop* const loop;
@@ -89,11 +127,12 @@ struct RaftThread::Impl final : RaftLoop::Member, std::enable_shared_from_this<I
   Node* node = nullptr;
   std::string keyspace;
   std::function<void()> after_flush;
-  bool woke_early = false;  // a shared loop already runs before start()
   std::mutex mutex;
   Inbox inbox;
-  bool armed = false;  // the loop is scheduled to run the inbox
-  bool held = false;   // there are calls that wait for end_calls()
+  bool armed = false;    // the loop is scheduled to run the inbox
+  bool held = false;     // there are calls that wait for end_calls()
+  bool due = false;      // the inbox has work that must not wait
+  bool running = false;  // a thread is in a round, and will check `due` afterwards
   bool stopped = false;
 };
 
@@ -111,7 +150,7 @@ void RaftThread::start(Node* node, std::function<void()> after_flush) {
   impl_->keyspace = LogScope::current();
   impl_->after_flush = std::move(after_flush);
   impl_->loop->add(impl_);
-  if (impl_->woke_early) impl_->wake_loop();
+  impl_->end_rounds();
 }
 
 void RaftThread::stop() {
@@ -138,17 +177,17 @@ void RaftThread::post_lazily(std::function<void()> work) {
 }
 
 void RaftThread::dispatch(std::function<void()> work) {
-  std::unique_lock lock(impl_->node_mutex, std::try_to_lock);
-  if (!lock || impl_->node == nullptr) return post(std::move(work));
   post_lazily(std::move(work));
-  impl_->run_inbox();
+  run_calls();
 }
 
-void RaftThread::post_messages(std::vector<IncomingMessage> messages) {
-  impl_->put([&](Impl::Inbox* inbox) {
-    inbox->messages.insert(inbox->messages.end(), std::make_move_iterator(messages.begin()),
-                           std::make_move_iterator(messages.end()));
-  });
+void RaftThread::post_messages(std::vector<IncomingMessage> messages, bool more) {
+  impl_->put(
+      [&](Impl::Inbox* inbox) {
+        inbox->messages.insert(inbox->messages.end(), std::make_move_iterator(messages.begin()),
+                               std::make_move_iterator(messages.end()));
+      },
+      more);
 }
 
 void RaftThread::submit(ProposalPtr proposal, bool more) {
@@ -171,6 +210,10 @@ void RaftThread::control(ControlPtr control, bool more) {
 
 void RaftThread::end_calls() {
   impl_->end_calls();
+}
+
+void RaftThread::run_calls() {
+  impl_->run_calls();
 }
 
 }  // namespace kvstore::node::runtime

@@ -35,18 +35,20 @@ class RaftThread : public Executor {
   void stop();
 
   void post(std::function<void()> work) override;
-  // Like post(), but if no round is running, runs one on the calling thread. This saves a wake-up.
-  // Only the host's own threads may call it, holding no lock, and never from inside a round.
+  // post_lazily() and run_calls().
   void dispatch(std::function<void()> work);
   // Like post(), but the work waits for a round that has another reason, such as the next tick.
   void post_lazily(std::function<void()> work);
-  void post_messages(std::vector<IncomingMessage> messages);
   // If `more` is set, waking the thread is deferred to end_calls(). Other events may wake it
   // earlier.
+  void post_messages(std::vector<IncomingMessage> messages, bool more = false);
   void submit(ProposalPtr proposal, bool more = false);
   void read(ReadPtr read, bool more = false);
   void control(ControlPtr control, bool more = false);
   void end_calls();
+  // Like end_calls(), but if no round is running, runs one on the calling thread. This saves a
+  // wake-up.  The thread must hold no lock.
+  void run_calls();
 
  private:
   struct Impl;

@@ -87,7 +87,8 @@ void Outbox::release(void* owner) noexcept {
 Node::Node(const kvs_transport_api& table, NodeOptions options)
     : api(table),
       options_(std::move(options)),
-      events_table_{sizeof events_table_, 0, this, on_messages, on_peer, on_handshake, on_stream} {}
+      events_table_{sizeof events_table_, 0, this, on_messages, on_peer, on_handshake, on_stream,
+                    process_messages} {}
 
 Node::Node(Context& context, NodeOptions options, bool start)
     : Node(*context.plugin.transport, std::move(options)) {
@@ -336,6 +337,15 @@ void Node::on_messages(void* ctx, const kvs_rx_message* m, uint32_t n) noexcept 
     if (payload.release != nullptr) payload.release(payload.owner);
   }
   self.changed_.notify_all();
+}
+
+// Calls back as a host may.  During stop(), the call fails, but must still return.
+void Node::process_messages(void* ctx, const kvs_rx_message* m, uint32_t n) noexcept {
+  constexpr kvs_node_id kUnknownPeer = 0xdead;
+  on_messages(ctx, m, n);
+  const Node& self = called(ctx, "process_messages");
+  kvs_error err = sdk::make_error();
+  (void)self.api.peer_remove(self.transport_, kUnknownPeer, &err);
 }
 
 void Node::on_peer(void* ctx, const kvs_peer_event* e) noexcept {

@@ -161,6 +161,7 @@ class Node {
 
  private:
   static void on_messages(void* ctx, const kvs_rx_message* m, uint32_t n) noexcept;
+  static void process_messages(void* ctx, const kvs_rx_message* m, uint32_t n) noexcept;
   static void on_peer(void* ctx, const kvs_peer_event* e) noexcept;
   static kvs_status on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* peer,
                                  kvs_error* err) noexcept;

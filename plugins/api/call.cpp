@@ -44,7 +44,11 @@ void Call::on_wake() {
 
 Task<> Call::delay_refusal(uint64_t retry_after_ms) {
   constexpr uint64_t kDelayMsMax = 100;
-  const uint64_t until_ns = now_ns() + std::min(retry_after_ms, kDelayMsMax) * 1'000'000;
+  // At random, so that calls that were refused together do not return together.
+  const uint64_t least_ms = std::min(retry_after_ms, kDelayMsMax / 2);
+  const uint64_t delay_ms =
+      least_ms + scheduler_->context().host.random_u64() % (kDelayMsMax - least_ms);
+  const uint64_t until_ns = now_ns() + delay_ms * 1'000'000;
   while (now_ns() < until_ns && !is_cancelled() && !is_stopping()) co_await sleep(until_ns);
 }
 

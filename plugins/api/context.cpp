@@ -39,6 +39,11 @@ std::optional<sdk::EngineError> Context::misdirection(std::string_view keyspace,
   }
 }
 
+const kvs_call_runner* Context::find_call_runner(const kvs_engine* table) {
+  if (!KVS_HAS(table, get_extension)) return nullptr;
+  return static_cast<const kvs_call_runner*>(table->get_extension(table->ctx, KVS_CALL_RUNNER_ID));
+}
+
 void Context::add_loop(net::EventLoop* loop) {
   schedulers_.push_back(std::make_shared<Scheduler>(loop, this, schedulers_.size()));
   loop->add(schedulers_.back());

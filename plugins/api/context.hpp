@@ -42,6 +42,8 @@ class Context : public net::Service {
 
   const sdk::Engine engine;
   const sdk::Keyspaces keyspaces{engine.table()};
+  // Null if the host lacks it.
+  const kvs_call_runner* const call_runner = find_call_runner(engine.table());
   const std::string name, node_name;      // as in Setup
   std::atomic<size_t> queued_readers{0};  // open, and waiting for a thread
   const size_t queued_readers_max;        // further reads hold none while they are queued
@@ -49,6 +51,8 @@ class Context : public net::Service {
   net::WorkPool pool;  // last, so that its threads end first
 
  private:
+  static const kvs_call_runner* find_call_runner(const kvs_engine* table);
+
   std::vector<std::shared_ptr<Scheduler>> schedulers_;
 };
 

@@ -79,6 +79,7 @@ class PendingRead final : public PendingWork {
   void start() {
     started_ns_ = call.now_ns();
     kvs_call deferred = call.is_exempt() ? exempted(caller_) : caller_;
+    is_limited_ = deferred.exempt == 0;
     deferred.flags |= call.scheduler().defer_engine_call();
     if (sdk::Reader now = open(deferred, options_)) enqueue(std::move(now));
   }
@@ -118,6 +119,8 @@ class PendingRead final : public PendingWork {
         if (scans != nullptr) call.check_active();
         is_reopening_ = true;
         kvs_call again = exempted(caller_);
+        // Otherwise all scans that arrive together would pass before the first is charged.
+        if (is_limited_ && scans != nullptr) again.exempt = 2;
         again.consensus_ns = queued_ns_ - std::min(started_ns_, queued_ns_);
         again.queue_ns = context.host.now_ns() - queued_ns_;
         reader = open(again, sdk::read_options(KVS_READ_STALE, options_.revision));
@@ -140,6 +143,7 @@ class PendingRead final : public PendingWork {
   const kvs_read_options& options_;
   const OnReader& fn_;
   const ReadCost cost_;
+  bool is_limited_ = false;  // a rate limit may refuse it
   bool is_reopening_ = false;
   uint64_t started_ns_ = 0, queued_ns_ = 0;
   sdk::Reader reader_;

@@ -8,6 +8,7 @@
 #include <functional>
 #include <optional>
 #include <string_view>
+#include <utility>
 
 #include "api/call.hpp"
 
@@ -57,6 +58,8 @@ class LongRead {
   // The next step then opens another reader, and fails if the revision was compacted.  `fn` may
   // close its reader too.
   void close_reader() { reader_ = {}; }
+  // Continues with a reader that is at the revision of the options.
+  void adopt(sdk::Reader reader) { reader_ = std::move(reader); }
 
  private:
   Call& call_;

@@ -12,6 +12,8 @@ namespace {
 constexpr size_t kWakesPerTurnMin = 16;
 // Other turns can be long, and a late keep-alive loses its lease.
 constexpr size_t kTurnsPerBacklogMax = 16;
+// A loop with more new calls leaves them to the host's thread, which works in parallel.
+constexpr size_t kRunCallsMax = 2;
 
 }  // namespace
 
@@ -38,10 +40,11 @@ void Scheduler::post(std::shared_ptr<Call> call) {
 
 uint32_t Scheduler::defer_engine_call() {
   if (!context_->engine.is_complete()) return 0;
-  if (!std::exchange(has_deferred_, true)) {
+  if (deferred_calls_++ == 0) {
     loop().post([this] {
-      has_deferred_ = false;
-      context_->engine.end_calls();
+      const bool is_busy = std::exchange(deferred_calls_, 0) > kRunCallsMax;
+      const kvs_call_runner* const runner = context_->call_runner;
+      is_busy || runner == nullptr ? context_->engine.end_calls() : runner->run(runner->ctx);
     });
   }
   return KVS_CALL_MORE;

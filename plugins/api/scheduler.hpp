@@ -55,7 +55,7 @@ class Scheduler final : public net::Channel {
   uint64_t calls_ = 0;                            // handlers that have not returned
   std::set<std::pair<uint64_t, Call*>> waiters_;  // calls in wait(), by their timeouts
   bool is_stopping_ = false;
-  bool has_deferred_ = false;
+  size_t deferred_calls_ = 0;
   std::vector<std::coroutine_handle<>> resuming_;
   std::vector<std::shared_ptr<Call>> waking_;
   size_t next_waking_ = 0;

@@ -120,8 +120,10 @@ bool Incoming::handle_deliver(TProtocol& in) {
   context_.counters.frames_received++;
   context_.counters.messages_received += messages_.size();
   context_.counters.bytes_received += bytes;
-  context_.events.on_messages(context_.events.ctx, messages_.data(),
-                              static_cast<uint32_t>(messages_.size()));
+  const kvs_transport_events& events = context_.events;
+  const auto deliver =
+      KVS_HAS(&events, process_messages) ? events.process_messages : events.on_messages;
+  deliver(events.ctx, messages_.data(), static_cast<uint32_t>(messages_.size()));
   transport_->readEnd();
   return true;
 }

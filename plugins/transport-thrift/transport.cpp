@@ -25,8 +25,11 @@ void Transport::start() {
 }
 
 void Transport::stop() {
-  std::lock_guard control(control_mutex_);
-  phase_.store(Phase::kStopped);
+  {
+    // Not held any longer, because the host may call peer_set() on a thread that is joined below.
+    std::lock_guard control(control_mutex_);
+    phase_.store(Phase::kStopped);
+  }
   {
     std::lock_guard lock(streams_mutex_);
     for (TxStream* stream : streams_) stream->cancel();

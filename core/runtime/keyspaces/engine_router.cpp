@@ -109,10 +109,16 @@ EngineRouter::EngineRouter(const ApiUse& use, size_t api, const ReplicaSet* repl
     table->calls_end(table->ctx);
     of(ctx).replicas_->end_calls();
   };
+  // The other keyspaces stay on their common thread, which sends their messages together.
+  runner_ = {sizeof runner_, 0, this, [](void* ctx) noexcept {
+               of(ctx).replicas_->end_calls();
+               of(ctx).default_.engine().parts().raft_thread->run_calls();
+             }};
   // The limits are the same in all keyspaces.
   table_.get_extension = [](void* ctx, const char* id) noexcept -> const void* {
     if (id != nullptr && Bytes(id) == sdk::SiteTable::kId) return &of(ctx).site_;
     if (id != nullptr && Bytes(id) == KVS_MEMBERSHIP_ID) return &of(ctx).membership_;
+    if (id != nullptr && Bytes(id) == KVS_CALL_RUNNER_ID) return &of(ctx).runner_;
     if (id != nullptr && Bytes(id) == KVS_KEYSPACES_ID) return &of(ctx).keyspaces_;
     const kvs_engine* table = of(ctx).default_.table();
     return table->get_extension(table->ctx, id);

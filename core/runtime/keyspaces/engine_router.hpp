@@ -49,6 +49,7 @@ class EngineRouter {
   const std::atomic<bool>* const removed_;
   Engine::Frontend default_;
   kvs_engine table_;
+  kvs_call_runner runner_{};
   kvs_membership membership_{};
   kvs_keyspaces keyspaces_{};
   sdk::SiteTable site_{};

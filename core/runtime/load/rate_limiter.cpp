@@ -19,10 +19,11 @@ bool has_named_role(const kv::auth::Rules& rules, Bytes user_name, Bytes role_na
 
 }  // namespace
 
-uint64_t Allowance::try_call(uint64_t now_ns) {
+uint64_t Allowance::try_call(uint64_t now_ns, uint64_t calls) {
   const std::lock_guard lock(mutex_);
-  const uint64_t calls_full_ns = std::max(calls_full_ns_, now_ns) + refill_ns(1, calls_per_second_);
-  const uint64_t used_ns = std::max(calls_full_ns, bytes_full_ns_) - now_ns;
+  const uint64_t calls_full_ns =
+      std::max(calls_full_ns_, now_ns) + refill_ns(calls, calls_per_second_);
+  const uint64_t used_ns = std::max(calls != 0 ? calls_full_ns : now_ns, bytes_full_ns_) - now_ns;
   if (used_ns > kBucketNs) return used_ns - kBucketNs;
   calls_full_ns_ = calls_full_ns;
   return 0;

@@ -21,8 +21,8 @@ class Allowance {
   explicit Allowance(const RateLimit& limit)
       : calls_per_second_(limit.calls_per_second), bytes_per_second_(limit.bytes_per_second) {}
 
-  // Takes one call and returns 0, or returns the nanoseconds until that will be possible.
-  uint64_t try_call(uint64_t now_ns);
+  // Takes `calls` and returns 0, or returns the nanoseconds until that will be possible.
+  uint64_t try_call(uint64_t now_ns, uint64_t calls = 1);
   void charge(uint64_t bytes, uint64_t now_ns);
   bool is_full(uint64_t now_ns);
 

@@ -29,7 +29,8 @@ ClientName client_of(const kvs_call& call) {
 
 RequestMeter::RequestMeter(LoadMonitor* monitor, const kvs_call& call, Bytes operation, Kind kind)
     : monitor_(monitor),
-      kind_(kind == Kind::kLimited && call.exempt != 0 ? Kind::kExempt : kind),
+      was_counted_(call.exempt == 2),
+      kind_(kind == Kind::kLimited && call.exempt != 0 && !was_counted_ ? Kind::kExempt : kind),
       source_{client_of(call), operation, {}},
       cost_{.queue_ns = call.queue_ns, .consensus_ns = call.consensus_ns},
       phase_begin_ns_(boot_time_ns()) {}
@@ -38,8 +39,9 @@ Status RequestMeter::admit(const kv::auth::Rules& rules, Bytes user, uint64_t* r
   ClientName& client = source_.client;
   if (!user.empty()) client.user = user;
   allowance_ = monitor_->limiter().find(client, rules, phase_begin_ns_);
-  const uint64_t wait_ns =
-      allowance_ != nullptr && kind_ == Kind::kLimited ? allowance_->try_call(phase_begin_ns_) : 0;
+  const uint64_t wait_ns = allowance_ != nullptr && kind_ == Kind::kLimited
+                               ? allowance_->try_call(phase_begin_ns_, was_counted_ ? 0 : 1)
+                               : 0;
   is_running_ = wait_ns == 0;
   if (is_running_) {
     if (allowance_ != nullptr) end_phase(&RequestCost::queue_ns);  // charges a write in advance

@@ -50,6 +50,7 @@ class RequestMeter {
   void report();
 
   LoadMonitor* const monitor_;
+  const bool was_counted_;  // as a call; only its bytes can still refuse it
   const Kind kind_;
   bool is_running_ = false;
   LoadSource source_;

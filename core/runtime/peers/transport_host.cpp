@@ -62,6 +62,16 @@ void TransportHost::remove_peer(raft::NodeId id) {
 }
 
 void TransportHost::on_messages(std::span<plugin::RxMessage> messages) {
+  enqueue(messages);
+  raft_thread_->end_calls();
+}
+
+void TransportHost::process_messages(std::span<plugin::RxMessage> messages) {
+  enqueue(messages);
+  raft_thread_->run_calls();
+}
+
+void TransportHost::enqueue(std::span<plugin::RxMessage> messages) {
   std::vector<IncomingMessage> batch, for_replicas;
   batch.reserve(messages.size());
   for (plugin::RxMessage& m : messages) {
@@ -70,7 +80,7 @@ void TransportHost::on_messages(std::span<plugin::RxMessage> messages) {
     (is_for_replica ? for_replicas : batch).push_back({{m.from}, std::move(m.payload)});
   }
   if (!for_replicas.empty()) replicas_->on_frames(for_replicas);
-  if (!batch.empty()) raft_thread_->post_messages(std::move(batch));
+  if (!batch.empty()) raft_thread_->post_messages(std::move(batch), /*more=*/true);
 }
 
 void TransportHost::post(std::function<void(Controller&)> event) {

@@ -59,11 +59,13 @@ class TransportHost : public TransportPort, public plugin::TransportEvents {
 
   // ---- TransportEvents
   void on_messages(std::span<plugin::RxMessage> messages) override;
+  void process_messages(std::span<plugin::RxMessage> messages) override;
   void on_peer(const kvs_peer_event& event) override;
   Result<kvs_node_id> on_handshake(const kvs_handshake& handshake) override;
   Result<std::unique_ptr<plugin::RxStream>> on_stream(const kvs_stream_info& info) override;
 
  private:
+  void enqueue(std::span<plugin::RxMessage> messages);
   Status check_duplicate_node(const wire::Handshake& remote) const;
   static Status check_admitted_name(const Membership& membership, raft::NodeId dialed,
                                     const wire::Handshake& remote);

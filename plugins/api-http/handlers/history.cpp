@@ -51,7 +51,7 @@ Task<> handle_history(Context& context, const Request& request, Exchange& exchan
   const kvs_read_options read = parse_read_options(params, context.config.default_read);
   Response response;
   const auto list = [&](const Reader& reader) { response = history_response(reader, options); };
-  co_await api::read(exchange, call, read, std::ref(list));
+  co_await api::read(exchange, call, read, std::ref(list), api::ReadCost::kScan);
   exchange.respond(std::move(response));
 }
 

@@ -181,7 +181,7 @@ Task<> handle_kv_list(Context& context, const Request& request, Exchange& exchan
     response.revision = reader.revision();
     response.term = reader.term();
   };
-  co_await api::read(exchange, call, options, std::ref(list));
+  co_await api::read(exchange, call, options, std::ref(list), api::ReadCost::kScan);
   exchange.respond(std::move(response));
 }
 

@@ -21,7 +21,7 @@
 KVS_BEGIN
 
 #define KVS_TRANSPORT_ID "kvstore.transport/1"
-#define KVS_TRANSPORT_MINOR 0u
+#define KVS_TRANSPORT_MINOR 1u
 
 typedef struct kvs_transport kvs_transport; /* one open transport */
 typedef struct kvs_tx_stream kvs_tx_stream; /* an outgoing bulk stream */
@@ -106,8 +106,8 @@ typedef struct kvs_handshake {
 
 /* The host's callbacks.
  * Threads: [plugin-threads], concurrent with each other, only between start() and the return of
- * stop().  All but the functions of an rx_stream return promptly and never call back into the
- * transport. */
+ * stop().  All but the functions of an rx_stream return promptly.  Only process_messages calls back
+ * into the transport. */
 typedef struct kvs_transport_events {
   uint32_t struct_size;
   uint32_t reserved;
@@ -133,6 +133,12 @@ typedef struct kvs_transport_events {
   /* Accepts an incoming stream by filling *out, or refuses it with a status that goes to the
    * sender. */
   kvs_status (*on_stream)(void* ctx, const kvs_stream_info* info, kvs_rx_stream* out) KVS_NOEXCEPT;
+
+  /* Since 1.8.  Like on_messages, but the calling thread may briefly act as [raft-thread], which
+   * saves a wake-up.  The host may then call send(), peer_set(), peer_remove() and set_handshake(),
+   * for any peer and even during stop().  None of them may wait for this thread.
+   * Threads: one with a stack of the default size that holds no lock. */
+  void (*process_messages)(void* ctx, const kvs_rx_message* m, uint32_t n) KVS_NOEXCEPT;
 } kvs_transport_events;
 #define KVS_TRANSPORT_EVENTS_SIZE_1_0 48u
 
