@@ -9,7 +9,8 @@ add_library(api_grpc STATIC
   h2/gzip.cpp h2/headers.cpp h2/message.cpp h2/range_format.cpp h2/session.cpp h2/stream.cpp
   gateway/exchange.cpp gateway/json.cpp gateway/probes.cpp gateway/range_format.cpp gateway/routes.cpp
   gateway/session.cpp
-  etcd/auth.cpp etcd/cluster.cpp etcd/cluster_view.cpp etcd/election.cpp etcd/kv.cpp etcd/late_reads.cpp etcd/leader_guard.cpp
+  etcd/auth.cpp etcd/cluster.cpp etcd/cluster_view.cpp etcd/election.cpp etcd/held_read.cpp etcd/kv.cpp
+  etcd/late_reads.cpp etcd/late_values.cpp etcd/leader_guard.cpp
   etcd/lease.cpp etcd/lock.cpp etcd/lock_queue.cpp etcd/maintenance.cpp etcd/protocol.cpp etcd/range.cpp
   etcd/range_encoder.cpp etcd/range_sender.cpp etcd/range_stream.cpp etcd/retry.cpp etcd/txn.cpp etcd/validate.cpp etcd/watch.cpp etcd/write.cpp
   native/control.cpp native/errors.cpp native/operations.cpp native/reads.cpp native/service.cpp

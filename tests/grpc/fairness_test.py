@@ -7,7 +7,7 @@ from harness import MIB, SANITIZED, Cluster, equal, messages, pb, prefix, wait_f
 from raw_http2 import PUT, RANGE, WATCH, Client, framed, metric, window_update
 
 ALL = prefix(b"k/")
-SORTED = ALL | {"sort_target": "MOD"}  # such a response is held whole
+SORTED = ALL | {"sort_target": "VALUE"}  # such a response is held whole
 SMALL_MEMORY = {"max_memory_bytes": 16 * MIB}
 
 
@@ -55,7 +55,7 @@ def test_client_that_stops_midway_loses_its_memory():
             node.kv.Put(key=b"k/%d" % key, value=bytes(MIB))
         assert Client(node, window=4 * MIB).call(RANGE, framed(pb.RangeRequest(**SORTED))).reset
         gateway = http.client.HTTPConnection(node.address)
-        gateway.request("POST", "/v3/kv/range", '{"key": "AA==", "range_end": "AA==", "sort_target": "MOD"}')
+        gateway.request("POST", "/v3/kv/range", '{"key": "AA==", "range_end": "AA==", "sort_target": "VALUE"}')
         with gateway.getresponse() as response:
             equal(response.status, 200)
             wait_for("memory to be taken back", lambda: metric(node, "memory_bytes") == 0)
@@ -127,3 +127,12 @@ def test_queued_reads_stay_below_a_low_limit_on_readers():
         client = Client(node)
         for stream in client.start_many(500, RANGE, framed(pb.RangeRequest(key=b"k"))):
             equal(client.finish(stream).code, "OK")
+
+
+def test_lists_that_arrive_together_are_limited():
+    with Cluster(settings={"load.limits": [{"bytes_per_second": "2MB"}]}) as (node,):
+        node.kv.Put(key=b"k/0", value=bytes(MIB))
+        client = Client(node)
+        streams = client.start_many(100, RANGE, framed(pb.RangeRequest(**ALL)))
+        client.wait(lambda: all(client.responses[stream].ended for stream in streams))
+        assert 0 < sum(bool(client.responses[stream].data) for stream in streams) < 50

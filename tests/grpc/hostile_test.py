@@ -152,7 +152,7 @@ def test_unread_responses():
     with attack(send_timeout_ms=500, min_bytes_per_second=1 << 30) as (node, connect):
         for key in range(10):
             node.kv.Put(key=b"large/%d" % key, value=bytes(100_000))
-        request = framed(pb.RangeRequest(**prefix(b"large/"), sort_target="MOD"))  # held whole
+        request = framed(pb.RangeRequest(**prefix(b"large/"), sort_target="VALUE"))  # held whole
         for window in (0, 1 << 30):  # stopped by HTTP/2, and by TCP
             for _ in range(5):
                 connect(window=window).start_many(100, RANGE, request)
@@ -162,14 +162,22 @@ def test_unread_responses():
         equal(node.kv.Range(**prefix(b"large/")).count, 10)
 
 
-def test_unread_lists_in_pieces():
+def check_unread_lists(**order):
     with attack(send_timeout_ms=500, min_bytes_per_second=1 << 30) as (node, connect):
         for key in range(10):
             node.kv.Put(key=b"large/%d" % key, value=bytes(100_000))
         for window in (0, 1 << 30) * 5:
-            connect(window=window).start_many(100, RANGE, framed(pb.RangeRequest(**prefix(b"large/"))))
+            connect(window=window).start_many(100, RANGE, framed(pb.RangeRequest(**prefix(b"large/"), **order)))
             equal(len(node.kv.Range(**prefix(b"large/")).kvs), 10)
         wait_for("memory to be taken back", lambda: metric(node, "memory_bytes") <= MEMORY_LIMIT * 0.75)
+
+
+def test_unread_lists_in_pieces():
+    check_unread_lists()
+
+
+def test_unread_lists_with_late_values():
+    check_unread_lists(sort_target="MOD")
 
 
 def test_unread_watches():

@@ -140,7 +140,8 @@ def test_response_above_the_memory_limit():
     with Cluster(options={"max_memory_bytes": 16 * MIB}) as (node,):
         fill(node, 34, bytes(MIB // 2))
         with fails("RESOURCE_EXHAUSTED", "etcdserver: too many requests"):
-            node.kv.Range(**ALL, sort_target="MOD")
+            node.kv.Range(**ALL, sort_target="VALUE")
+        equal(len(node.kv.Range(**ALL, sort_target="MOD").kvs), 34)
         equal(len(node.kv.Range(**ALL).kvs), 34)
         equal(len(node.kv.Range(**ALL, limit=8).kvs), 8)
 

@@ -5,12 +5,14 @@ import concurrent.futures
 import http.client
 import json
 import random
+import re
 
 from google.protobuf.json_format import MessageToDict
 from harness import MIB, SANITIZED, Cluster, equal, fails, pb, prefix, wait_for
 from raw_http2 import PUT, RANGE, REFUSED_STREAM, Client, framed, metric, window_update
 
 ALL = prefix(b"k/")
+TXN = "/etcdserverpb.KV/Txn"
 LIST = framed(pb.RangeRequest(**ALL))
 
 
@@ -29,9 +31,9 @@ def check_values(values, count, size):
     equal([value == value_of(i, size) for i, value in enumerate(values)], [True] * count)
 
 
-def check_pages(readers, size):
+def check_pages(readers, size, growth_max=64 * MIB, **order):
     def read(_):
-        page = node.kv.Range(**ALL, limit=10_000)
+        page = node.kv.Range(**ALL, limit=10_000, **order)
         equal((page.count, page.more), (10_001, True))
         check_values((kv.value for kv in page.kvs), 10_000, size)
 
@@ -41,7 +43,7 @@ def check_pages(readers, size):
         list(pool.map(read, range(readers)))
         growth = node.rss("VmHWM") - before
         print(f"peak RSS grew by {growth // MIB} MiB")
-        assert SANITIZED or growth < 64 * MIB
+        assert SANITIZED or growth < growth_max
 
 
 def test_a_page_of_large_nodes():
@@ -50,6 +52,10 @@ def test_a_page_of_large_nodes():
 
 def test_three_pages_of_pods():
     check_pages(3, 20_000)
+
+
+def test_a_sorted_page_of_large_nodes():
+    check_pages(1, 55_000, 256 * MIB, sort_target="MOD")
 
 
 def random_range(generator, newest):
@@ -90,9 +96,29 @@ def test_pieces_equal_the_whole_message_with_sqlite():
     check_against_whole_messages(settings={"state.plugin": "storage-sqlite"})
 
 
-def stall(node, calls=1):
+def test_a_large_transaction_equals_its_ranges():
+    generator = random.Random(1)
+    with Cluster(options={"max_request_bytes": 8 * MIB}) as (node,):
+        lease = node.lease.LeaseGrant(TTL=3600).ID
+        sizes = [0, 1, 27, 321, 16_384, 100_001] * 20 + [MIB - 1, MIB, MIB + 1, 2 * MIB] * 4
+        for size in generator.sample(sizes, len(sizes)):
+            newest = node.kv.Put(key=b"k/%03d" % generator.randrange(100), value=generator.randbytes(size),
+                                 lease=generator.choice([0, lease])).header.revision
+        ranges = [ALL] * 3 + [random_range(generator, newest) for _ in range(12)]
+        request = pb.TxnRequest(success=[{"request_txn": {"success": [{"request_range": one} for one in ranges]}}])
+        response, = Client(node).call(TXN, framed(request)).messages(pb.TxnResponse)
+        assert response.ByteSize() > 64 * MIB, "most values must be read late"
+        for one, result in zip(ranges, response.responses[0].response_txn.responses, strict=True):
+            expected = node.kv.Range(**one)
+            expected.header.CopyFrom(result.response_range.header)
+            assert result.response_range == expected, one
+        status, body = node.request("POST", "/v3/kv/txn", MessageToDict(request))
+        assert (status, json.loads(body)) == (200, MessageToDict(response, preserving_proto_field_name=True))
+
+
+def stall(node, calls=1, request=LIST, path=RANGE):
     client = Client(node, window=100)
-    streams = client.start_many(calls, RANGE, LIST)
+    streams = client.start_many(calls, path, request)
     for stream in streams:
         client.wait(lambda response=client.responses[stream]: response.data or response.ended)
         assert not client.responses[stream].ended, client.responses[stream]
@@ -126,6 +152,47 @@ def test_stalled_readers_delay_no_other():
         wait_for("the memory to be released", lambda: metric(node, "memory_bytes") == 0)
 
 
+def test_many_gets_of_a_large_value():
+    with Cluster() as (node,):
+        fill(node, 1, 1_000_000)
+        client, streams = stall(node, 1000, framed(pb.RangeRequest(key=b"k/00000")))
+        assert metric(node, "memory_bytes") < 384 * MIB
+        for page in node.kv.Range(key=b"k/00000"), *resume(client, streams[-1]).messages(pb.RangeResponse):
+            check_values((kv.value for kv in page.kvs), 1, 1_000_000)
+        client.close()
+        wait_for("the memory to be released", lambda: metric(node, "memory_bytes") == 0)
+
+
+def test_stalled_sorted_responses_hold_only_their_size():
+    with Cluster() as (node,):
+        fill(node, 800, 55_000)
+        client, _ = stall(node, 4, framed(pb.RangeRequest(**ALL, sort_target="MOD", sort_order="DESCEND", limit=30)))
+        assert metric(node, "memory_bytes") < 16 * MIB
+        client.close()
+
+
+def test_transactions_at_many_revisions_leave_readers_for_others():
+    with Cluster() as (node,):
+        fill(node, 700, 55_000)
+        ranges = [ALL] + [{"key": b"h", "revision": node.kv.Put(key=b"h", value=bytes(60_000)).header.revision}
+                          for _ in range(127)]
+        request = framed(pb.TxnRequest(success=[{"request_range": one} for one in ranges]))
+        hoarder, _ = stall(node, 3, request, TXN)
+        client, (stream,) = stall(node)
+        delete_and_compact(node)
+        equal(len(resume(client, stream).messages(pb.RangeResponse)[0].kvs), 700)
+        hoarder.close()
+
+
+def test_late_values_count_once():
+    with Cluster(settings={"load.slow_ms": 1, "load.log_slow": True}) as (node,):
+        fill(node, 60, 1_000_000)
+        gets = [{"request_range": {"key": b"k/%05d" % i}} for i in range(60)]
+        line = wait_for("the line", lambda: node.kv.Txn(success=gets)
+                        and re.search(r"slow request.*operation=get.* bytes=(\d{8,})", node.log()))
+        equal(int(line[1]) // 1_000_000, 60)
+
+
 def test_stalled_readers_leave_room_on_their_connections():
     with Cluster() as (node,):
         fill(node, 20, 1_000_000)
@@ -153,6 +220,15 @@ def test_a_response_survives_a_compaction():
         check_values((base64.b64decode(kv["value"]) for kv in json.load(gateway)["kvs"]), 600, 55_000)
         page, = resume(client, stream).messages(pb.RangeResponse)
         check_values((kv.value for kv in page.kvs), 600, 55_000)
+
+
+def test_a_sorted_response_survives_a_compaction():
+    with Cluster() as (node,):
+        fill(node, 1000, 55_000)
+        client, (stream,) = stall(node, request=framed(pb.RangeRequest(**ALL, sort_target="CREATE")))
+        delete_and_compact(node)
+        page, = resume(client, stream).messages(pb.RangeResponse)
+        check_values((kv.value for kv in page.kvs), 1000, 55_000)
 
 
 def test_a_response_that_cannot_continue_is_no_success():

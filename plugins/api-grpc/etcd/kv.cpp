@@ -6,6 +6,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "etcd/late_values.hpp"
 #include "etcd/range.hpp"
 #include "etcd/validate.hpp"
 #include "etcd/write.hpp"
@@ -32,12 +33,13 @@ Task<> compact(Call& call, const pb::CompactionRequest& request, pb::CompactionR
 }
 
 Task<> range_with(Call& call, kvs_read_options options, const pb::RangeRequest& request,
-                  pb::RangeResponse* response) {
+                  pb::RangeResponse* response, LateValues* late) {
   validate(request);
   uint64_t revision = 0;
-  const auto fill = [&](const Reader& reader) {
+  const auto fill = [&](Reader& reader) {
     revision = reader.revision();
-    read_range(call, reader, request, response);
+    read_range(call, reader, request, response, late);
+    if (late != nullptr) late->keep(&reader);
   };
   if (options.consistency == KVS_READ_STALE) co_await catch_up(call);
   const ReadCost cost = request.range_end().empty() ? ReadCost::kSmall : ReadCost::kScan;
@@ -71,11 +73,21 @@ kvs_read_options requested_options(const pb::RangeRequest& request) {
                       static_cast<uint64_t>(std::max<int64_t>(request.revision(), 0)));
 }
 
-Task<> range_by_default(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response) {
-  co_await range_with(call, call.context().options.default_read, request, response);
+Task<> range_by_default(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response,
+                        LateValues* late) {
+  co_await range_with(call, call.context().options.default_read, request, response, late);
   if (!found_lock_key(request, *response)) co_return;
   response->Clear();
-  co_await range(call, request, response);
+  co_await range(call, request, response, late);
+}
+
+Task<> serve_txn(Call& call) {
+  pb::TxnRequest request;
+  co_await call.receive_one(&request);
+  pb::TxnResponse response;
+  LateValues late(call);
+  co_await txn(call, request, &response, &late);
+  co_await late.send(&response);
 }
 
 }  // namespace
@@ -85,15 +97,17 @@ kvs_read_options read_options_for(const Call& call, const pb::RangeRequest& requ
                                             : requested_options(request);
 }
 
-Task<> handle_range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response) {
+Task<> handle_range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response,
+                    LateValues* late) {
   // `etcdctl endpoint health` reads this key.
   if (request.key() == "health" && request.range_end().empty()) call.set_exempt();
-  if (uses_weaker_default(call, request)) return range_by_default(call, request, response);
-  return range(call, request, response);
+  if (uses_weaker_default(call, request)) return range_by_default(call, request, response, late);
+  return range(call, request, response, late);
 }
 
-Task<> range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response) {
-  return range_with(call, requested_options(request), request, response);
+Task<> range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response,
+             LateValues* late) {
+  return range_with(call, requested_options(request), request, response, late);
 }
 
 Task<> put(Call& call, const pb::PutRequest& request, pb::PutResponse* response) {
@@ -150,7 +164,7 @@ void add_kv_service(Router* router) {
   router->add(kProtocol, "/etcdserverpb.KV/RangeStream", range_stream);
   router->add(kProtocol, "/etcdserverpb.KV/Put", put);
   router->add(kProtocol, "/etcdserverpb.KV/DeleteRange", delete_range);
-  router->add(kProtocol, "/etcdserverpb.KV/Txn", txn);
+  router->add({.path = "/etcdserverpb.KV/Txn", .protocol = kProtocol, .handler = serve_txn});
   router->add(kProtocol, "/etcdserverpb.KV/Compact", compact);
 }
 

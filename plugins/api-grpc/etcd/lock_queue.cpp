@@ -32,7 +32,7 @@ class UncancellableCall final : private Stream {
  private:
   Input receive(Message*) override { return Input::kEnd; }
   void send(const Message&) override {}
-  void send_piece(std::string, uint64_t) override {}
+  void send_piece(std::string, std::string, uint64_t) override {}
   const RangeFormat& range_format() const override { throw std::logic_error("no client"); }
   bool can_send() const override { return true; }
   void finish(const Status&) override {}

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "etcd/late_values.hpp"
 #include "rpc/etcd_metrics.hpp"
 
 namespace kvstore::grpc::etcd {
@@ -104,19 +105,28 @@ void count_range(const Call& call) {
 }
 
 void read_range(Call& call, const Reader& reader, const pb::RangeRequest& request,
-                pb::RangeResponse* response) {
+                pb::RangeResponse* response, LateValues* late) {
   count_range(call);
   const kvs_op op = to_op(request);
   if (request.count_only())
     return response->set_count(static_cast<int64_t>(reader.count(op.range)));
   uint64_t count = 0;
-  const auto take = [&](const kvs_item& item) {
+  if (request.keys_only() || request.sort_target() == pb::RangeRequest::VALUE) late = nullptr;
+  const uint64_t revision = reader.revision();
+  HasRoom has_room;
+  if (late != nullptr) has_room = [late](uint64_t bytes) { return late->has_room(bytes); };
+  const auto take = [&](kvs_item item) {
     ++count;
     if (!passes_filters(request, item)) return;
+    std::string placeholder;
+    if (late != nullptr && item.value.len != item.value_bytes) {
+      placeholder = late->add(item, revision);
+      item.value = sdk::slice(placeholder);
+    }
     call.reserve_memory(key_value_bytes(item));
     to_key_value(item, response->add_kvs());
   };
-  scan_all(call, reader, op.range, op.flags, op.limit, std::ref(take));
+  scan_all(call, reader, op.range, op.flags, op.limit, std::ref(take), has_room);
   arrange(request, response);
   if (op.limit != 0 && response->more())
     count = count_for_page(call, reader, request, response->kvs().rbegin()->key(), op.limit - 1);

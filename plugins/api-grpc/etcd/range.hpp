@@ -7,6 +7,8 @@
 
 namespace kvstore::grpc::etcd {
 
+class LateValues;
+
 // Returns true if the response has the items of a range, sorted by key in either direction.
 bool lists_in_key_order(const pb::RangeRequest& request);
 bool has_filters(const pb::RangeRequest& request);
@@ -18,7 +20,7 @@ kvs_op to_op(const pb::RangeRequest& request);
 void arrange(const pb::RangeRequest& request, pb::RangeResponse* response);
 // [work pool] Fills everything but the header.  Ignores request.revision().
 void read_range(Call& call, const Reader& reader, const pb::RangeRequest& request,
-                pb::RangeResponse* response);
+                pb::RangeResponse* response, LateValues* late);
 // [work pool] Counts the range of a full page, and records the count of the next page's range.
 uint64_t count_for_page(Call& call, const Reader& reader, const pb::RangeRequest& request,
                         const std::string& last_key, uint64_t page_keys);

@@ -8,6 +8,7 @@
 
 #include "etcd/kv.hpp"
 #include "etcd/late_reads.hpp"
+#include "etcd/late_values.hpp"
 #include "etcd/range.hpp"
 #include "etcd/validate.hpp"
 #include "etcd/write.hpp"
@@ -124,11 +125,11 @@ void check_all_ranges(const Reader& reader, const pb::TxnRequest& txn) {
 }
 
 Task<> run_reading_txn(Call& call, uint32_t consistency, const pb::TxnRequest& request,
-                       pb::TxnResponse* response) {
+                       pb::TxnResponse* response, LateValues* late) {
   uint64_t revision = 0;
   std::vector<TxnStep> steps;
   const bool may_be_denied = api::has_identity(engine_call(call));
-  const auto fill = [&](const Reader& reader) {
+  const auto fill = [&](Reader& reader) {
     if (may_be_denied) check_all_ranges(reader, request);
     revision = reader.revision();
     select_steps(call, reader, request, response, &steps);
@@ -136,8 +137,9 @@ Task<> run_reading_txn(Call& call, uint32_t consistency, const pb::TxnRequest& r
       if (reads_history(*step.request)) continue;
       call.check_active();
       read_range(call, reader, step.request->request_range(),
-                 step.response->mutable_response_range());
+                 step.response->mutable_response_range(), late);
     }
+    if (late != nullptr) late->keep(&reader);
   };
   if (consistency == KVS_READ_STALE) co_await catch_up(call);
   co_await read(call, read_options(consistency), fill, ReadCost::kScan);
@@ -147,7 +149,7 @@ Task<> run_reading_txn(Call& call, uint32_t consistency, const pb::TxnRequest& r
     if (wanted.revision() > static_cast<int64_t>(revision)) {
       throw etcd_error(Code::kOutOfRange, "mvcc: required revision is a future revision");
     }
-    if (reads_history(*step.request)) co_await range(call, wanted, out);
+    if (reads_history(*step.request)) co_await range(call, wanted, out, late);
     set_inner_header(revision, out);
   }
   set_header(call, revision, response->mutable_header());
@@ -405,7 +407,7 @@ Task<> run_writing_txn(Call& call, const pb::TxnRequest& request,
 
 }  // namespace
 
-Task<> txn(Call& call, const pb::TxnRequest& request, pb::TxnResponse* response) {
+Task<> txn(Call& call, const pb::TxnRequest& request, pb::TxnResponse* response, LateValues* late) {
   validate(request, static_cast<int>(call.context().options.max_txn_operations));
   response->Clear();
   std::vector<const pb::RequestOp*> ops;
@@ -421,7 +423,7 @@ Task<> txn(Call& call, const pb::TxnRequest& request, pb::TxnResponse* response)
     };
     const uint32_t consistency =
         !ops.empty() && std::ranges::all_of(ops, is_stale) ? KVS_READ_STALE : KVS_READ_LINEARIZABLE;
-    co_await run_reading_txn(call, consistency, request, response);
+    co_await run_reading_txn(call, consistency, request, response, late);
   } else {
     check_size(call, request);
     co_await run_writing_txn(call, request, ops, response);

@@ -127,7 +127,8 @@ void Exchange::send_encoded(std::string response) {
   call_->reply.body = std::move(response);
 }
 
-void Exchange::send_piece(std::string piece, uint64_t rest_bytes) {
+void Exchange::send_piece(std::string head, std::string piece, uint64_t rest_bytes) {
+  if (!head.empty()) piece = head + piece;  // insert() could double the capacity
   if (session_->is_streaming()) return session_->send_piece(piece);
   if (rest_bytes == 0) return send_encoded(std::move(piece));
   respond({.body = std::move(piece), .more_bytes = rest_bytes});

@@ -29,7 +29,7 @@ class Exchange final : public Stream {
   void send(const Message& response) override;
   Encoder slow_encoder() const override;
   void send_encoded(std::string response) override;
-  void send_piece(std::string piece, uint64_t rest_bytes) override;
+  void send_piece(std::string head, std::string piece, uint64_t rest_bytes) override;
   const RangeFormat& range_format() const override;
   bool can_send() const override { return !session_->is_full(); }
   void finish(const Status& status) override;

@@ -43,6 +43,10 @@ class JsonRange final : public RangeFormat {
     out->push_back('}');
   }
 
+  std::string encode(const Message& response, const FinalBytes&) const override {
+    return encode_message(response);
+  }
+
  private:
   static void append_number(std::string_view name, uint64_t number, std::string* out) {
     if (number == 0) return;

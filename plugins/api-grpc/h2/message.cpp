@@ -29,13 +29,13 @@ class SizeEstimator {
           take_varint(&in);
           break;
         case kFixed64:
-          take(&in, 8);
+          take_bytes(&in, 8);
           break;
         case kFixed32:
-          take(&in, 4);
+          take_bytes(&in, 4);
           break;
         case kDelimited:
-          add_payload(take(&in, take_varint(&in)),
+          add_payload(take_bytes(&in, take_varint(&in)),
                       type.FindFieldByNumber(static_cast<int>(tag / 8)), depth);
           break;
         default:  // proto3 has no groups
@@ -48,23 +48,6 @@ class SizeEstimator {
   enum WireType : uint32_t { kVarint = 0, kFixed64 = 1, kDelimited = 2, kFixed32 = 5 };
   static constexpr int kDepthMax = 100;  // as in libprotobuf
   static constexpr uint64_t kFieldBytes = 128;
-
-  static std::string_view take(std::string_view* in, uint64_t bytes) {
-    if (bytes > in->size()) throw malformed_message();
-    const std::string_view taken = in->substr(0, bytes);
-    in->remove_prefix(bytes);
-    return taken;
-  }
-
-  static uint64_t take_varint(std::string_view* in) {
-    uint64_t value = 0;
-    for (int shift = 0; shift < 64; shift += 7) {
-      const uint64_t byte = static_cast<unsigned char>(take(in, 1).front());
-      value |= (byte & 0x7f) << shift;
-      if (byte < 0x80) return value;
-    }
-    throw malformed_message();
-  }
 
   void add_payload(std::string_view payload, const Field* field, int depth) {
     if (field == nullptr) return;
@@ -87,6 +70,23 @@ uint64_t checked_length(uint64_t length) {
 }
 
 }  // namespace
+
+std::string_view take_bytes(std::string_view* in, uint64_t bytes) {
+  if (bytes > in->size()) throw malformed_message();
+  const std::string_view taken = in->substr(0, bytes);
+  in->remove_prefix(bytes);
+  return taken;
+}
+
+uint64_t take_varint(std::string_view* in) {
+  uint64_t value = 0;
+  for (int shift = 0; shift < 64; shift += 7) {
+    const uint64_t byte = static_cast<unsigned char>(take_bytes(in, 1).front());
+    value |= (byte & 0x7f) << shift;
+    if (byte < 0x80) return value;
+  }
+  throw malformed_message();
+}
 
 uint64_t message_length(std::string_view bytes) {
   uint64_t length = 0;

@@ -32,4 +32,8 @@ uint64_t estimate_decoded_bytes(std::string_view bytes, const google::protobuf::
 
 Status malformed_message();
 
+// These remove their result from `in`, or throw malformed_message().
+std::string_view take_bytes(std::string_view* in, uint64_t bytes);
+uint64_t take_varint(std::string_view* in);
+
 }  // namespace kvstore::grpc::h2

@@ -45,14 +45,52 @@ class ProtobufRange final : public RangeFormat {
     append_number(Response::kCountFieldNumber, count, out);
   }
 
+  std::string encode(const Message& response, const FinalBytes& final_bytes) const override {
+    std::string body, prefix;
+    append_prefix(correct_lengths(response.SerializeAsString(), *response.GetDescriptor(),
+                                  final_bytes, &body),
+                  &prefix);
+    return prefix + body;
+  }
+
  private:
   using Response = etcdserverpb::RangeResponse;
   using Item = mvccpb::KeyValue;
   using Output = google::protobuf::io::CodedOutputStream;
 
-  // proto3 omits a field that is zero or empty.  All tags have one byte.
+  // Copies a message to `out`, which is empty, and returns its final size.  The responses of the KV
+  // service have only varints and fields with a length.
+  static uint64_t correct_lengths(std::string_view message,
+                                  const google::protobuf::Descriptor& type,
+                                  const FinalBytes& final_bytes, std::string* out) {
+    uint64_t growth = 0;  // wraps around to subtract
+    while (!message.empty()) {
+      const auto tag = static_cast<int>(take_varint(&message));
+      const uint64_t number = take_varint(&message);
+      if (tag % 8 == 0) {
+        append_tagged(tag, number, out);
+        continue;
+      }
+      const std::string_view field = take_bytes(&message, number);
+      const auto* const nested_type = type.FindFieldByNumber(tag / 8)->message_type();
+      std::string nested;
+      const uint64_t length = nested_type != nullptr
+                                  ? correct_lengths(field, *nested_type, final_bytes, &nested)
+                                  : final_bytes(field);
+      const std::string_view content = nested_type != nullptr ? std::string_view(nested) : field;
+      append_tagged(tag, length, out);
+      out->append(content);
+      growth += length - content.size();
+    }
+    return out->size() + growth;
+  }
+
+  // proto3 omits a field that is zero or empty.
   static void append_field(int tag, uint64_t number, std::string* out) {
-    if (number == 0) return;
+    if (number != 0) append_tagged(tag, number, out);
+  }
+  // All tags have one byte.
+  static void append_tagged(int tag, uint64_t number, std::string* out) {
     uint8_t bytes[11] = {static_cast<uint8_t>(tag)};
     const uint8_t* const end = Output::WriteVarint64ToArray(number, bytes + 1);
     out->append(reinterpret_cast<const char*>(bytes), static_cast<size_t>(end - bytes));

@@ -131,6 +131,7 @@ void Http2Stream::reset(nghttp2_error_code code) {
   if (call_ != nullptr) std::exchange(call_, nullptr)->cancel();
   phase_ = Phase::kReset;
   std::exchange(headers_, {});
+  output_head_.clear();
   output_.consume(output_.size());
   close_input();
   nghttp2_submit_rst_stream(shared_.library, NGHTTP2_FLAG_NONE, id_, code);
@@ -146,7 +147,7 @@ bool Http2Stream::check_timeouts() {
   if (is_receiving && !has_message() && receive_timeout_.wait(now_ns) <= now_ns) {
     fail_input(Status(Code::kUnavailable, "the message did not arrive in time (body_timeout_ms)"));
   }
-  const bool is_sending = output_.size() != 0;
+  const bool is_sending = unsent() != 0;
   const bool is_stalled =
       is_sending && (send_timeout_.wait(now_ns) <= now_ns ||
                      send_timeout_.has_waited(now_ns, options().send_timeout_ms));
@@ -271,7 +272,7 @@ Input Http2Stream::receive(Message* request) {
 // ---- Output
 
 bool Http2Stream::can_send() const {
-  return awaits_piece_ ? output_.size() == 0 : output_.size() < kStreamOutputBytes;
+  return awaits_piece_ ? unsent() == 0 : unsent() < kStreamOutputBytes;
 }
 
 void Http2Stream::send(const Message& response) {
@@ -292,18 +293,19 @@ Stream::Encoder Http2Stream::slow_encoder() const {
 
 void Http2Stream::send_encoded(std::string response) {
   check_room(response.size());
-  send_piece(std::move(response), 0);
+  send_piece({}, std::move(response), 0);
 }
 
-void Http2Stream::send_piece(std::string piece, uint64_t rest_bytes) {
-  begin_output(piece.size());
+void Http2Stream::send_piece(std::string head, std::string piece, uint64_t rest_bytes) {
+  begin_output(head.size() + piece.size());
+  output_head_ = std::move(head);
   output_.bytes = std::move(piece);
   awaits_piece_ = rest_bytes != 0;
   end_output();
 }
 
 void Http2Stream::check_room(size_t bytes) const {
-  if (output_.size() + bytes > kSmallBufferBytes && !shared_.account->has_room(bytes)) {
+  if (unsent() + bytes > kSmallBufferBytes && !shared_.account->has_room(bytes)) {
     // Not "too many requests", because a write may already have taken effect.
     throw Status(Code::kUnavailable, kNoMemoryText);
   }
@@ -311,7 +313,7 @@ void Http2Stream::check_room(size_t bytes) const {
 
 void Http2Stream::begin_output(size_t bytes) {
   if (const EtcdMetrics* metrics = shared_.context->etcd_metrics) metrics->on_sent(bytes);
-  if (output_.size() == 0) {
+  if (unsent() == 0) {
     send_timeout_ = net::TransferTimeout(options().send_timeout_ms, options().min_bytes_per_second);
   }
 }
@@ -388,22 +390,24 @@ void Http2Stream::submit_status(std::string_view http_status) {
 
 // Returns the length of the next DATA frame.  nghttp2 then calls send_data() for its content.
 ssize_t Http2Stream::prepare_data(size_t bytes_max, uint32_t* flags) {
-  if (output_.size() == 0 && phase_ != Phase::kFinished) {
+  if (unsent() == 0 && phase_ != Phase::kFinished) {
     is_deferred_ = true;
     return NGHTTP2_ERR_DEFERRED;
   }
   *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
-  if (output_.size() <= bytes_max && phase_ == Phase::kFinished) {
+  if (unsent() <= bytes_max && phase_ == Phase::kFinished) {
     *flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
     submit_status("200");
   }
-  return static_cast<ssize_t>(std::min(output_.size(), bytes_max));
+  return static_cast<ssize_t>(std::min(unsent(), bytes_max));
 }
 
 void Http2Stream::send_data(size_t bytes, std::string* out) {
   const bool was_full = !can_send();
-  out->append(output_.view().substr(0, bytes));
-  output_.consume(bytes);
+  const size_t head_bytes = std::min(bytes, output_head_.size());
+  out->append(output_head_, 0, head_bytes).append(output_.view().substr(0, bytes - head_bytes));
+  output_head_.erase(0, head_bytes);
+  output_.consume(bytes - head_bytes);
   update_charge();
   send_timeout_.on_transferred(shared_.now_ns, bytes);
   if (was_full && can_send() && call_ != nullptr) call_->wake();

@@ -59,7 +59,8 @@ class Http2Stream final : public Stream {
   void send(const Message& response) override;
   Encoder slow_encoder() const override;
   void send_encoded(std::string response) override;
-  void send_piece(std::string piece, uint64_t rest_bytes) override;
+  void send_piece(std::string head, std::string piece, uint64_t rest_bytes) override;
+  void check_room(size_t bytes) const override;
   const RangeFormat& range_format() const override;
   bool can_send() const override;
   void finish(const Status& status) override;
@@ -96,7 +97,7 @@ class Http2Stream final : public Stream {
   void close_input();
   void fail_input(Status status);
 
-  void check_room(size_t bytes) const;
+  size_t unsent() const { return output_head_.size() + output_.size(); }
   void begin_output(size_t bytes);
   void end_output();
   void submit_headers();
@@ -117,6 +118,7 @@ class Http2Stream final : public Stream {
   std::optional<Status> input_error_;
   net::TransferTimeout receive_timeout_;
 
+  std::string output_head_;  // precedes output_, which need not be moved for it
   Buffer output_;
   bool has_response_ = false;  // the response headers have been submitted
   bool awaits_piece_ = false;  // the last message is incomplete

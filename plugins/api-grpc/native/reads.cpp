@@ -68,6 +68,9 @@ class ChunkReader {
   const std::string& cursor() const { return cursor_; }
 
  private:
+  // Many readers at once get smaller chunks instead of errors.
+  uint64_t chunk_bytes_max() const { return std::min<uint64_t>(kChunkBytes, call_.piece_bytes()); }
+
   void fill(const Reader& reader) {
     call_.check_active();
     chunk_->Clear();  // an expired reader may have filled a part
@@ -78,7 +81,7 @@ class ChunkReader {
   }
 
   void read_piece(const Reader& reader) {
-    reader.read_value(large_key_, offset_, kChunkBytes, chunk_->mutable_data());
+    reader.read_value(large_key_, offset_, chunk_bytes_max(), chunk_->mutable_data());
     chunk_bytes_ = chunk_->data().size();
     if (chunk_bytes_ == 0)
       throw EngineError(KVS_E_CORRUPT, "a value is shorter than its recorded size");
@@ -102,8 +105,8 @@ class ChunkReader {
     uint32_t flags = 0;
     if (request_.keys_only()) flags |= KVS_OP_KEYS_ONLY;
     if (request_.reverse()) flags |= KVS_OP_REVERSE;
-    cursor_ =
-        reader.scan(rest.to_abi(), flags, std::min(items_left_, kPageItemsMax), kChunkBytes, take);
+    cursor_ = reader.scan(rest.to_abi(), flags, std::min(items_left_, kPageItemsMax),
+                          chunk_bytes_max(), take);
     items_left_ -= static_cast<uint64_t>(chunk_->items_size());
   }
 

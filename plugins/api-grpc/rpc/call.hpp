@@ -42,8 +42,10 @@ class Stream {
   virtual Encoder slow_encoder() const { return nullptr; }
   virtual void send_encoded(std::string) {}
   // Queues a piece of the only response of a call, which `rest_bytes` will follow.  It is never
-  // refused, so wait for can_send() before the next one.
-  virtual void send_piece(std::string piece, uint64_t rest_bytes) = 0;
+  // refused, so wait for can_send() before the next one.  `head` precedes it.
+  virtual void send_piece(std::string head, std::string piece, uint64_t rest_bytes) = 0;
+  // Throws Status if the connection may not hold this many further bytes of responses.
+  virtual void check_room(size_t) const {}
   virtual const RangeFormat& range_format() const = 0;
   // Returns false while the client has too much output left to read.
   virtual bool can_send() const = 0;
@@ -105,9 +107,10 @@ class Call : public api::Call {
   // These do not wait.  They throw Status if the call is cancelled.
   Input try_receive(Message* request) { return stream().receive(request); }
   void send(const Message& response) { stream().send(response); }
-  void send_piece(std::string piece, uint64_t rest_bytes) {
-    stream().send_piece(std::move(piece), rest_bytes);
+  void send_piece(std::string head, std::string piece, uint64_t rest_bytes) {
+    stream().send_piece(std::move(head), std::move(piece), rest_bytes);
   }
+  void check_room(size_t bytes) const { stream().check_room(bytes); }
   bool can_send() const { return stream().can_send(); }
   const RangeFormat& range_format() const { return stream().range_format(); }
 
@@ -130,6 +133,7 @@ class Call : public api::Call {
   // the end of the handler.  Throws EngineError(BUSY) at the limit.
   void reserve_memory(uint64_t bytes);
   void release_memory();
+  uint64_t reserved_bytes() const { return reserved_bytes_; }
   // [any-thread] Returns a size for send_piece().  It shrinks as the memory fills up.
   uint64_t piece_bytes() const;
   // [any-thread] Sets the memory of the piece that waits for send_piece().  It must end as 0.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 #include <optional>
+#include <utility>
 
 #include <nlohmann/json.hpp>
 
@@ -82,21 +83,35 @@ Task<> await_readable(Call& call, uint32_t consistency) {
 
 std::string scan_step(const Call& call, const Reader& reader, const kvs_range& range,
                       uint32_t flags, uint64_t limit,
-                      const std::function<void(const kvs_item&)>& on_item) {
+                      const std::function<void(const kvs_item&)>& on_item,
+                      const HasRoom& has_room) {
   const bool wants_values = (flags & KVS_OP_KEYS_ONLY) == 0;
   const bool is_key = range.kind == KVS_RANGE_KEY;
   std::optional<kvs_item> large;  // ends the step, because a sink cannot use the reader
   std::string large_key, cursor;
-  const auto take = [&](const kvs_item& item) {
-    if (!wants_values || item.value.len == item.value_bytes) return on_item(item), true;
+  const auto take = [&](kvs_item item) {
+    const bool is_omitted = has_room && !has_room(item.value_bytes);
+    if (is_omitted) item.value = {};
+    if (!wants_values || is_omitted || item.value.len == item.value_bytes)
+      return on_item(item), true;
     large = item;
     large_key = sdk::view(item.key);
     return false;
   };
-  if (is_key && wants_values) {
+  // When room is short, a value may not be wanted.  Reading it would still count for a rate limit.
+  bool wants_value = is_key && wants_values;
+  if (wants_value && has_room && !has_room(kScanStepBytes)) {
+    reader.scan(range, KVS_OP_KEYS_ONLY, 1, kScanStepBytes, [&](const kvs_item& item) {
+      wants_value = has_room(item.value_bytes);
+      if (!wants_value) on_item(item);
+      return true;
+    });
+    if (!wants_value) return {};
+  }
+  if (wants_value) {
     reader.get(sdk::view(range.key), take);
   } else {
-    cursor = reader.scan(range, flags, limit, kScanStepBytes, take);
+    cursor = reader.scan(range, flags, limit, std::min(kScanStepBytes, call.piece_bytes()), take);
   }
   if (large) {
     MemoryCharge charge(&call.context());
@@ -114,15 +129,25 @@ std::string scan_step(const Call& call, const Reader& reader, const kvs_range& r
 }
 
 void scan_all(const Call& call, const Reader& reader, kvs_range range, uint32_t flags,
-              uint64_t limit, const std::function<void(const kvs_item&)>& on_item) {
+              uint64_t limit, const std::function<void(const kvs_item&)>& on_item,
+              const HasRoom& has_room) {
   uint64_t items = 0;
+  bool needs_values = true;  // false after a step that has read all its values in vain
   const auto take = [&](const kvs_item& item) {
+    needs_values = needs_values || has_room(item.value_bytes);
     ++items;
     on_item(item);
   };
   for (sdk::KeyRange rest;; range = rest.to_abi()) {
+    uint32_t step_flags = flags;
+    uint64_t step_limit = limit == 0 ? 0 : limit - items;
+    if (!std::exchange(needs_values, !has_room)) {
+      constexpr uint64_t kOmittedValuesMax = 256;  // smaller values may follow
+      step_flags |= KVS_OP_KEYS_ONLY;
+      if (step_limit == 0 || step_limit > kOmittedValuesMax) step_limit = kOmittedValuesMax;
+    }
     const std::string cursor =
-        scan_step(call, reader, range, flags, limit == 0 ? 0 : limit - items, take);
+        scan_step(call, reader, range, step_flags, step_limit, take, has_room);
     if (cursor.empty() || (limit != 0 && items == limit)) return;
     call.check_active();
     rest = sdk::KeyRange::of(range);

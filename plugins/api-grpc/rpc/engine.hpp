@@ -21,6 +21,9 @@ using sdk::Reader;
 // Returns the caller's identity and deadline.  The deadline is at most 7 s away, as in etcd.
 kvs_call engine_call(Call& call);
 
+// Returns false if an item should come without its value of this size.
+using HasRoom = std::function<bool(uint64_t bytes)>;
+
 Task<> read(Call& call, kvs_read_options options, api::OnReader fn,
             ReadCost cost = ReadCost::kSmall);
 // Waits until a read of this consistency would be possible.  No rate limit applies.
@@ -29,11 +32,13 @@ Task<> await_readable(Call& call, uint32_t consistency);
 // a set of KVS_OP_KEYS_ONLY and KVS_OP_REVERSE.  `on_item` must not use the reader.  A long scan
 // throws if the call is no longer active.
 void scan_all(const Call& call, const Reader& reader, kvs_range range, uint32_t flags,
-              uint64_t limit, const std::function<void(const kvs_item&)>& on_item);
+              uint64_t limit, const std::function<void(const kvs_item&)>& on_item,
+              const HasRoom& has_room = nullptr);
 // The same for approximately the first MiB.  Returns the cursor of the rest, or "" at the end.
 std::string scan_step(const Call& call, const Reader& reader, const kvs_range& range,
                       uint32_t flags, uint64_t limit,
-                      const std::function<void(const kvs_item&)>& on_item);
+                      const std::function<void(const kvs_item&)>& on_item,
+                      const HasRoom& has_room = nullptr);
 
 // Waits until this node has applied the transactions that it has completed.  A follower gets their
 // results from the leader before that.  Gives up after a second, or if too many reads are waiting.

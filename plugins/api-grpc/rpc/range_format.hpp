@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -27,6 +28,12 @@ class RangeFormat {
   virtual void append_value(std::string_view piece, std::string* out) const = 0;
   virtual uint64_t encoded_value_bytes(uint64_t value_bytes) const = 0;
   virtual void append_tail(bool has_items, bool more, uint64_t count, std::string* out) const = 0;
+
+  // Encodes any response whose bytes fields will still be replaced.  `final_bytes` returns the size
+  // that one will have.  Throws Status if the response is too large.
+  using FinalBytes = std::function<uint64_t(std::string_view field)>;
+  virtual std::string encode(const google::protobuf::Message& response,
+                             const FinalBytes& final_bytes) const = 0;
 
  protected:
   ~RangeFormat() = default;

@@ -1,0 +1,48 @@
+#include "etcd/held_read.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace kvstore::grpc::etcd {
+namespace {
+
+// A reader protects its revision from compactions, but keeps the store from reusing space.
+constexpr uint64_t kIdleReaderNs = 60'000'000'000;
+
+}  // namespace
+
+Task<> HeldRead::step(std::function<bool(const Reader&)> fn) {
+  return read_.step(engine_call(call_), [this, fn = std::move(fn)](Reader& reader) {
+    call_.check_active();
+    if (!fn(reader) || !take_slot()) reader = {};
+  });
+}
+
+void HeldRead::adopt(Reader* reader) {
+  if (take_slot()) read_.adopt(std::move(*reader));
+}
+
+void HeldRead::release() {
+  read_.close_reader();
+  if (std::exchange(has_slot_, false)) ++call_.context().reader_slots;
+}
+
+bool HeldRead::take_slot() {
+  if (has_slot_) return true;
+  has_slot_ = --call_.context().reader_slots >= 0;
+  if (!has_slot_) ++call_.context().reader_slots;
+  return has_slot_;
+}
+
+Task<> await_client(Call& call, std::function<void()> release) {
+  uint64_t due_ns = call.now_ns() + kIdleReaderNs;
+  while (!call.can_send()) {
+    co_await call.sleep(std::min(due_ns, call.metadata().deadline_ns));
+    call.check_active();
+    if (call.now_ns() < due_ns) continue;
+    release();
+    due_ns = net::kNever;
+  }
+}
+
+}  // namespace kvstore::grpc::etcd

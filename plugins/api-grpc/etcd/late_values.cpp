@@ -1,0 +1,150 @@
+#include "etcd/late_values.hpp"
+
+#include <algorithm>
+#include <memory>
+#include <random>
+#include <utility>
+
+namespace kvstore::grpc::etcd {
+namespace {
+
+// Both are aligned, so that the encoded marker is a prefix of each encoded placeholder.
+constexpr size_t kMarkerBytes = 5 * RangeFormat::kValueAlignment;
+constexpr size_t kPlaceholderBytes = kMarkerBytes + 4 * RangeFormat::kValueAlignment;
+// The memory of an entry of values_, apart from its key.
+constexpr uint64_t kLateValueBytes = 160;
+// A response may always hold this much.
+constexpr uint64_t kHeldBytesMin = 8 << 10;
+constexpr uint64_t kLatePieceBytesMax = 1 << 20;
+constexpr size_t kHeldReadersMax = 4;
+
+}  // namespace
+
+// The encoding doubles a response, and a connection gets only half of the free memory.
+bool LateValues::has_room(uint64_t bytes) const {
+  const uint64_t limit = call_.context().options.max_memory_bytes;
+  const uint64_t own = call_.reserved_bytes() + bytes;
+  return bytes <= 2 * kLateValueBytes || own <= kHeldBytesMin ||
+         (own <= limit / 16 && call_.context().memory_bytes + bytes <= limit / 4);
+}
+
+std::string LateValues::add(const kvs_item& item, uint64_t revision) {
+  if (marker_.empty()) {
+    std::random_device random;
+    while (marker_.size() < kMarkerBytes) marker_.push_back(static_cast<char>(random()));
+  }
+  std::string placeholder = marker_ + std::to_string(values_.size());
+  placeholder.resize(kPlaceholderBytes);
+  call_.reserve_memory(kLateValueBytes + item.key.len);
+  values_[encoded(placeholder)] = {std::string(sdk::view(item.key)), revision, item.value_bytes};
+  reads_.try_emplace(revision, call_, read_options(KVS_READ_STALE, revision), ReadCost::kScan);
+  return placeholder;
+}
+
+void LateValues::keep(Reader* reader) {
+  if (reads_.empty() || held_revisions_.size() == kHeldReadersMax) return;
+  if (const auto found = reads_.find(reader->revision()); found != reads_.end()) {
+    held_revisions_.insert(found->first);
+    found->second.adopt(reader);
+  }
+}
+
+Task<> LateValues::send(Message* response) {
+  return values_.empty() ? call_.send_one(*response) : send_pieces(response);
+}
+
+std::string LateValues::encoded(std::string_view value) const {
+  std::string out;
+  format_.append_value(value, &out);
+  return out;
+}
+
+size_t LateValues::find_placeholder(size_t from) const {
+  return std::min(text_.find(encoded(marker_), from), text_.size());
+}
+
+const LateValues::Value& LateValues::value_at(size_t placeholder) const {
+  return values_.at(text_.substr(placeholder, format_.encoded_value_bytes(kPlaceholderBytes)));
+}
+
+// A limit may have removed some of the placeholders from the response.
+void LateValues::encode(Message* response) {
+  text_ = format_.encode(*response, [this](std::string_view field) -> uint64_t {
+    return field.starts_with(marker_) ? values_.at(encoded(field)).bytes : field.size();
+  });
+  // Clear() would keep the memory.
+  response->GetReflection()->Swap(response, std::unique_ptr<Message>(response->New()).get());
+  position_.placeholder = find_placeholder(0);
+  rest_bytes_ = text_.size();
+  held_bytes_ = text_.capacity();
+  const size_t placeholder_bytes = format_.encoded_value_bytes(kPlaceholderBytes);
+  decltype(values_) used;
+  for (size_t at = position_.placeholder; at != text_.size(); at = find_placeholder(at + 1)) {
+    const Value& value = used[text_.substr(at, placeholder_bytes)] = value_at(at);
+    rest_bytes_ += format_.encoded_value_bytes(value.bytes) - placeholder_bytes;
+    held_bytes_ += kLateValueBytes + value.key.size();
+  }
+  values_ = std::move(used);
+}
+
+Task<> LateValues::send_pieces(Message* response) {
+  std::string piece;
+  const auto prepare = [&] { encode(response); };
+  const auto read_piece = [&](const Reader& reader) {
+    piece = next_piece(&reader);
+    return position_.placeholder != text_.size() && held_revisions_.contains(reader.revision());
+  };
+  const auto release = [this] {
+    for (auto& [revision, read] : reads_) read.release();
+  };
+  co_await run_blocking(call_, prepare);
+  // From here on the client sets the pace, so the memory counts for its connection.
+  call_.release_memory();
+  call_.check_room(held_bytes_);
+  call_.charge_piece(held_bytes_);
+  if (position_.placeholder == text_.size()) release();
+  while (rest_bytes_ != 0) {
+    co_await await_client(call_, release);
+    if (position_.placeholder == text_.size()) {
+      piece = next_piece(nullptr);
+    } else {
+      HeldRead& read = reads_.at(value_at(position_.placeholder).revision);
+      co_await read.step(read_piece);
+    }
+    rest_bytes_ -= piece.size();
+    call_.send_piece({}, std::exchange(piece, {}), rest_bytes_);
+    call_.charge_piece(held_bytes_);
+  }
+}
+
+// Stops at a value of another revision.  After an exception, the call can be repeated.
+std::string LateValues::next_piece(const Reader* reader) {
+  const uint64_t bytes = std::min(call_.piece_bytes(), kLatePieceBytesMax);
+  Position at = position_;
+  std::string out, part;
+  out.reserve(std::min(format_.encoded_value_bytes(bytes), rest_bytes_));
+  while (at.text != text_.size() && out.size() + RangeFormat::kValueAlignment <= bytes) {
+    const uint64_t room = bytes - out.size();
+    if (const size_t count = std::min<size_t>(at.placeholder - at.text, room); count != 0) {
+      out.append(text_, at.text, count);
+      at.text += count;
+      continue;
+    }
+    const Value& value = value_at(at.placeholder);
+    if (reader == nullptr || value.revision != reader->revision()) break;
+    part.clear();
+    reader->read_value(value.key, at.value_offset, room - room % RangeFormat::kValueAlignment,
+                       &part);
+    if (part.empty()) throw EngineError(KVS_E_CORRUPT, "a value is shorter than its recorded size");
+    format_.append_value(part, &out);
+    at.value_offset += part.size();
+    if (at.value_offset < value.bytes) continue;
+    const size_t end = at.text + format_.encoded_value_bytes(kPlaceholderBytes);
+    at = {end, find_placeholder(end)};
+  }
+  position_ = at;
+  call_.charge_piece(held_bytes_ + out.capacity());
+  return out;
+}
+
+}  // namespace kvstore::grpc::etcd

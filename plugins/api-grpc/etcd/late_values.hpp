@@ -1,0 +1,68 @@
+// Keeps the values of a large response in the store until it is their turn to be sent.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <string_view>
+
+#include "etcd/held_read.hpp"
+#include "rpc/range_format.hpp"
+
+namespace kvstore::grpc::etcd {
+
+// The response is built and encoded with a placeholder for each such value, so it may have any
+// shape and order.  Its keys stay in memory.  RangeEncoder avoids that too, for lists in key order.
+class LateValues {
+ public:
+  explicit LateValues(Call& call) : call_(call), format_(call.range_format()) {}
+  LateValues(const LateValues&) = delete;
+  ~LateValues() { call_.charge_piece(0); }
+
+  // ---- [work pool]
+
+  // Returns true if the response should hold this many further bytes itself.
+  bool has_room(uint64_t bytes) const;
+  // Returns the placeholder for the value of an item that was read at `revision`.
+  std::string add(const kvs_item& item, uint64_t revision);
+  // Takes over the reader if add() was called for it, so that no compaction removes the values.
+  // A response keeps only a few readers.
+  void keep(Reader* reader);
+
+  // ---- On the event loop
+
+  // Sends the only response of the call, and may clear it.
+  Task<> send(Message* response);
+
+ private:
+  struct Value {
+    std::string key;
+    uint64_t revision, bytes;
+  };
+  struct Position {
+    size_t text = 0;            // the next byte of text_
+    size_t placeholder = 0;     // the next one at or after it, or the end
+    uint64_t value_offset = 0;  // within its value
+  };
+
+  std::string encoded(std::string_view value) const;
+  size_t find_placeholder(size_t from) const;
+  const Value& value_at(size_t placeholder) const;
+  void encode(Message* response);
+  Task<> send_pieces(Message* response);
+  std::string next_piece(const Reader* reader);
+
+  Call& call_;
+  const RangeFormat& format_;
+  std::string marker_;  // begins each placeholder; secret, so that no stored value imitates one
+  std::map<std::string, Value, std::less<>> values_;  // by the encoded placeholder
+  std::map<uint64_t, HeldRead> reads_;                // by revision
+  std::string text_;                                  // the encoded response
+  Position position_;
+  uint64_t rest_bytes_ = 0;
+  uint64_t held_bytes_ = 0;            // the memory of text_ and values_
+  std::set<uint64_t> held_revisions_;  // whose readers are kept
+};
+
+}  // namespace kvstore::grpc::etcd
