@@ -7,6 +7,7 @@ import contextlib
 import os
 import sqlite3
 import subprocess
+import time
 
 from damage import REPAIRS, await_health, files_of, flip_a_bit, repairing_cluster, under_writes
 from harness import MIB, TIMEOUT, equal, wait_for
@@ -219,8 +220,46 @@ def test_data_that_differs():
         for node in cluster.nodes:
             node.start()
         cluster.leader()
+        first.wait_ready()
         await_status(first, "no majority agrees")
         equal(list(cluster.dir.glob("*/replicas/*/DAMAGED")), [])
+
+
+def test_the_leader_lacks_the_first_key_of_a_part():
+    with repairing_cluster(engine="sqlite") as cluster:
+        node = cluster[0]
+        create(node, "events")
+        fill(node, "events")
+        await_agreement(node, "events")
+        for one in cluster.nodes:
+            one.stop()
+        change_unnoticed(node, b"c")
+        for one in cluster.nodes:
+            one.start()
+
+        def is_outvoted_as_leader():
+            request(node, "POST", "/keyspaces/events/cluster/leader", {"node_id": node.name})
+            return "differs from that of the majority" in node.log()
+
+        wait_for("the difference", is_outvoted_as_leader)
+
+
+def test_a_pass_needs_a_majority_until_its_end():
+    with repairing_cluster(engine="sqlite") as cluster:
+        create(cluster[0], "events")
+        for number in range(60):
+            ok(cluster[0], "PUT", f"/keyspaces/events/kv/{number}", VALUE)
+
+        def restart_followers():
+            for node in cluster.nodes:
+                if ok(node, "GET", "/keyspaces/events/cluster/status")["node"]["role"] != "leader":
+                    node.stop()
+                    time.sleep(0.6)  # longer than the pause between two parts
+                    node.restart()
+                    await_health(node)
+            return any("the verification begins again" in node.log() for node in cluster.nodes)
+
+        wait_for("a pass that has lost both followers", restart_followers, 4 * TIMEOUT)
 
 
 def test_a_copy_outvotes_no_replica():

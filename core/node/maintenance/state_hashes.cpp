@@ -5,9 +5,18 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "base/crc32c.hpp"
 #include "node/json_bytes.hpp"
 
 namespace kvstore::node {
+namespace {
+
+// Identifies the key before which a part has ended.
+std::string end_of(const kv::StateHash& hash) {
+  return hash.next_part ? fmt::format("{:08x}", crc32c(0, hash.next_part->key)) : "none";
+}
+
+}  // namespace
 
 StateHashes::~StateHashes() {
   fail_all(Code::kCancelled, "the node is stopping");
@@ -22,6 +31,7 @@ bool StateHashes::answer(uint64_t index, ControlPtr* control, bool may_be_copy) 
                                {"pairs", hash.pairs},
                                {"hash", fmt::format("{:016x}", hash.hash)}};
     if (may_be_copy) out["may_be_copy"] = true;
+    if ((*control)->verb == kPartHashVerb) out["end"] = end_of(hash);
     std::exchange(*control, nullptr)->finish(Code::kOk, {}, text_of(out));
     return true;
   }

@@ -12,6 +12,8 @@ namespace kvstore::node {
 
 // Asks any member for its hash at an index.
 inline constexpr const char* kHashAtVerb = "admin.hash_at";
+// Asks a member for the hash of a part.
+inline constexpr const char* kPartHashVerb = "verify.hash";
 
 class StateHashes {
  public:

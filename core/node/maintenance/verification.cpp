@@ -1,6 +1,7 @@
 #include "node/maintenance/verification.hpp"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -18,7 +19,7 @@ constexpr uint64_t kVerifiedPartBytes = 1 << 20;
 constexpr uint64_t kPartPauseMs = 250;
 // A member also reads its log before it responds for the last part.
 constexpr uint64_t kPartTimeoutMs = 60'000;
-// Limit on the delay after a start, and after a pass that has left a dispute.
+// Limit on the delay after a start, and after a pass that has left a dispute or missed a member.
 constexpr uint64_t kPassDelayMsMax = 3'600'000;
 
 }  // namespace
@@ -47,11 +48,13 @@ void Verification::take_result(ControlPtr control) {
   JsonFields result(control->json);
   const std::string problem = result.string("problem", "");
   const bool is_outvoted = result.boolean("is_outvoted", false);
+  const bool is_incomplete = result.boolean("is_incomplete", false);
   if (result.number("unanimous_from", 0) > copied_at_.value) copied_at_ = {};
   control->finish(Code::kOk, {}, "{}");
   const uint64_t interval_ms = ctx_.options().verify_interval_ms;
+  const bool is_settled = problem.empty() && !is_incomplete;
   next_pass_ms_ =
-      ctx_.now_ms() + (problem.empty() ? interval_ms : std::min(interval_ms, kPassDelayMsMax));
+      ctx_.now_ms() + (is_settled ? interval_ms : std::min(interval_ms, kPassDelayMsMax));
   Integrity& integrity = ctx_.integrity();
   if (problem.empty()) integrity.verified_time_ms = ctx_.ports().clock->wall_ms();
   integrity.problem = problem;
@@ -144,21 +147,53 @@ void Verification::ask_members(const PassPtr& pass, const ProposalOutcome& check
         [this, pass, index, id = member.first](ControlOutcome&& outcome) {
           JsonFields response(outcome.json);
           pass->members.at(id).hash = response.string("hash", "");
+          pass->members.at(id).end = response.string("end", "");
           pass->members.at(id).may_be_copy |= response.boolean("may_be_copy", false);
           if (--pass->outstanding == 0 && pass == pass_) end_part(index);
         });
   }
 }
 
+void Verification::drop_silent_members() {
+  std::erase_if(pass_->members, [this](const auto& entry) {
+    const auto& [id, member] = entry;
+    if (!member.hash.empty()) return false;
+    if (const MemberInfo* info = ctx_.membership().find(id);
+        info != nullptr && member.differs_at != 0) {
+      KVS_LOG(kWarn, "node", "the data of {} differed, but it has not finished the verification",
+              info->name);
+      pass_->has_open_dispute = true;
+    }
+    return true;
+  });
+}
+
+// The next part begins at the leader's next key, and would skip keys that only others have.
+void Verification::compare_ends() {
+  std::set<std::string> ends;
+  for (const auto& [id, member] : pass_->members) ends.insert(member.end);
+  if (ends.erase("") == 0) {
+    for (auto& [id, member] : pass_->members) member.hash += member.end;
+  } else if (ends.size() > 1) {
+    KVS_LOG(kWarn, "node",
+            "the members have different keys: upgrade all of them to find the wrong one");
+    pass_->has_open_dispute = true;
+  }
+}
+
 void Verification::end_part(uint64_t index) {
   next_part_ms_ = ctx_.now_ms() + kPartPauseMs;
-  std::erase_if(pass_->members, [](const auto& member) { return member.second.hash.empty(); });
-  if (newest_.index != index || !pass_->members.contains(ctx_.identity().id)) {
+  drop_silent_members();
+  const raft::Configuration& configuration = ctx_.raft().configuration();
+  const auto is_voter = [&](const auto& member) { return configuration.is_voter(member.first); };
+  if (newest_.index != index || !pass_->members.contains(ctx_.identity().id) ||
+      std::cmp_less(std::ranges::count_if(pass_->members, is_voter), configuration.quorum())) {
     KVS_LOG(kWarn, "node", "the verification begins again, because a part has failed or timed out");
+    next_pass_ms_ = ctx_.now_ms() + std::min(ctx_.options().verify_interval_ms, kPartTimeoutMs);
     return pass_.reset();
   }
   pass_->part = newest_.next_part;
-  const raft::Configuration& configuration = ctx_.raft().configuration();
+  compare_ends();
   std::map<std::string, size_t> voters;  // by hash
   for (const auto& [id, member] : pass_->members)
     voters[member.hash] += configuration.is_voter(id) ? 1U : 0U;
@@ -186,17 +221,28 @@ void Verification::end_pass() {
     }
     order.insert(id == ctx_.identity().id ? order.end() : order.begin(), id);  // it may stop
   }
-  if (!disputed.empty()) ++ctx_.counters().state_divergences;
+  if (!disputed.empty() || pass->has_open_dispute) ++ctx_.counters().state_divergences;
   const auto voters = std::ranges::count(configuration.members, true, &raft::Member::voter);
+  bool is_incomplete = pass->has_open_dispute, lacks_voter = false;
+  for (const raft::Member& member : configuration.members) {
+    if (pass->members.contains(member.id)) continue;
+    is_incomplete = true;
+    lacks_voter = lacks_voter || member.voter;
+  }
   for (const raft::NodeId id : order) {
-    nlohmann::json result = nlohmann::json::object();
+    nlohmann::json result{{"is_incomplete", is_incomplete}};
     const uint64_t index = pass->members.at(id).differs_at;
-    if (std::cmp_equal(agreeing, voters) && disputed.empty()) {
+    if (std::cmp_equal(agreeing, voters) && disputed.empty() && !pass->has_open_dispute) {
       result["unanimous_from"] = pass->first_index;
     } else if (index != 0 && intact >= configuration.quorum()) {
       result["is_outvoted"] = true;
       result["problem"] =
           fmt::format("its data differs from that of the majority at index {}", index);
+    } else if (!disputed.empty() && agreeing < configuration.quorum() && lacks_voter) {
+      result["problem"] = fmt::format(
+          "the data of {} differs, and no majority agrees without an absent voter: the "
+          "verification will be repeated",
+          fmt::join(disputed, ", "));
     } else if (!disputed.empty() && intact < configuration.quorum()) {
       result["problem"] = fmt::format(
           "the data of {} differs, and {}, so nothing is repaired: compare their "

@@ -22,8 +22,6 @@
 
 namespace kvstore::node {
 
-// Asks a member for the hash of a part.
-inline constexpr const char* kPartHashVerb = "verify.hash";
 // Tells a member that has hashed all parts how the pass has ended.
 inline constexpr const char* kPassResultVerb = "verify.result";
 
@@ -43,6 +41,7 @@ class Verification {
  private:
   struct Member {
     std::string hash;         // of the current part
+    std::string end;          // of that part; empty if the member's release does not report it
     uint64_t differs_at = 0;  // an index at which its hash was disputed; 0: none
     bool may_be_copy = false;
   };
@@ -52,6 +51,7 @@ class Verification {
     std::map<raft::NodeId, Member> members = {};  // that have hashed every part so far
     uint64_t first_index = 0;                     // of its checkpoints
     size_t outstanding = 0;                       // the proposal, or responses
+    bool has_open_dispute = false;                // a difference that this pass cannot settle
   };
   using PassPtr = std::shared_ptr<Pass>;
 
@@ -61,6 +61,8 @@ class Verification {
   void ask(raft::NodeId member, const char* verb, std::string arguments,
            Completion<ControlOutcome>::Fn done);
   void ask_members(const PassPtr& pass, const ProposalOutcome& checkpoint);
+  void drop_silent_members();
+  void compare_ends();
   void end_part(uint64_t index);
   void end_pass();
 
