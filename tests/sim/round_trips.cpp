@@ -24,18 +24,33 @@ bool transfer_during_stall(SimCluster* cluster, size_t leader) {
   return is_back;
 }
 
+// Deletes wait if the earlier ones seem to have used up space.
+void fill_disk(SimCluster* cluster, SimNode* node) {
+  node->disk_faults.free_bytes = node->config.options.disk_reserve_bytes - 1;
+  cluster->run_for(400 * kMs);
+  node->disk_faults.free_bytes = 0;
+}
+
+// Returns true if the same node wins the next term.  With `is_favoured`, the others reach only it.
+bool reelect(SimCluster* cluster, size_t leader, bool is_favoured = false) {
+  for (size_t i = 0; i < cluster->size(); ++i) cluster->isolate(i);
+  cluster->run_until([&] { return cluster->leader() != leader; }, 2 * kSecond);
+  cluster->network.heal();
+  for (size_t a = 0; is_favoured && a < cluster->size(); ++a) {
+    for (size_t b = 0; b < a; ++b) {
+      if (a != leader && b != leader)
+        cluster->network.cut((*cluster)[a].address(), (*cluster)[b].address());
+    }
+  }
+  return cluster->wait_for_leader(2 * kSecond) && cluster->leader() == leader;
+}
+
 // The leader's deletes wait for disk space. It never learns of another leader, which would end
 // their wait.
 bool reelect_on_full_disk(SimCluster* cluster, size_t leader) {
   SimNode& node = (*cluster)[leader];
-  // Deletes wait if the earlier ones seem to have used up space.
-  node.disk_faults.free_bytes = node.config.options.disk_reserve_bytes - 1;
-  cluster->run_for(400 * kMs);
-  node.disk_faults.free_bytes = 0;
-  for (size_t i = 0; i < cluster->size(); ++i) cluster->isolate(i);
-  cluster->run_until([&] { return cluster->leader() != leader; }, 2 * kSecond);
-  cluster->network.heal();
-  const bool is_back = cluster->wait_for_leader(2 * kSecond) && cluster->leader() == leader;
+  fill_disk(cluster, &node);
+  const bool is_back = reelect(cluster, leader);
   cluster->run_for(cluster->world.between(100, 600) * kMs);
   node.disk_faults.free_bytes = DiskFaults().free_bytes;
   return is_back;
@@ -48,6 +63,30 @@ void maybe_move_leader_and_back(SimCluster* cluster, Coverage* coverage) {
   if (!cluster->world.chance(15) || !leader || cluster->size() < 2) return;
   const auto round_trip = cluster->world.chance(65) ? transfer_during_stall : reelect_on_full_disk;
   if (round_trip(cluster, *leader)) coverage->count(Fault::kRoundTrip);
+}
+
+void renew_overdue_lease(SimCluster* cluster, Checker* checker) {
+  constexpr const char* kGrant = R"({"id":999999,"ttl_ms":1000})";
+  constexpr const char* kLease = R"({"id":999999})";
+  cluster->run_for(200 * kMs);  // the feature level rises first
+  const std::optional<size_t> leader = cluster->leader();
+  if (!leader || cluster->size() < 2) return;
+  SimNode& node = (*cluster)[*leader];
+  const auto call = [&](const char* verb, const char* json) {
+    return node.running() ? cluster->wait(cluster->control(*leader, verb, json), 300 * kMs)
+                          : Code::kUnreachable;
+  };
+  if (call("lease.grant", kGrant) != Code::kOk) return;
+  call("lease.grant", R"({"ttl_ms":200})");  // its expiry is the earlier delete
+  fill_disk(cluster, &node);
+  cluster->run_for(800 * kMs);
+  const bool is_renewed = reelect(cluster, *leader, /*is_favoured=*/true) &&
+                          call("lease.keepalive", kLease) == Code::kOk;
+  node.disk_faults.free_bytes = DiskFaults().free_bytes;
+  cluster->network.heal();
+  cluster->run_for(300 * kMs);
+  if (is_renewed && call("lease.keepalive", kLease) == Code::kNotFound)
+    checker->violated("leases live", "an expiry of an earlier term has ended a renewed lease");
 }
 
 }  // namespace kvstore::sim

@@ -2,6 +2,7 @@
 // regains it while its requests wait for a disk.
 #pragma once
 
+#include "sim/checker.hpp"
 #include "sim/faults.hpp"
 #include "support/sim/sim_cluster.hpp"
 
@@ -9,5 +10,7 @@ namespace kvstore::sim {
 
 // Occasionally runs one complete round trip while clients work.
 void maybe_move_leader_and_back(SimCluster* cluster, Coverage* coverage);
+// Renews a lease whose expiry has met a full disk in the leader's previous term.
+void renew_overdue_lease(SimCluster* cluster, Checker* checker);
 
 }  // namespace kvstore::sim

@@ -96,6 +96,7 @@ class Runner {
   }
 
   void disturb() {
+    if (plan_.overdue_lease) renew_overdue_lease(&cluster_, &checker_);
     for (uint64_t step = 0; step < plan_.steps && !checker_.failed(); ++step) {
       nemesis_.act();
       comparisons_.act();
