@@ -125,6 +125,11 @@ def test_a_repeat_keeps_the_most_recent_survivor():
             path.write_bytes(content)
         from_behind = "keyspace", "recover", "events", "--from", behind.name
         wait_for("the refusal", lambda: "newer writes on node1" in client(first, *from_behind, code=5))
+        for node in behind, first:
+            node.kill()
+            node.restart()
+            await_loss(first)
+            wait_for("the refusal", lambda: "has newer writes on node1" in client(first, *from_behind, code=5))
         client(first, "keyspace", "recover", "events")
         equal(client(first, "--keyspace", "events", "get", "k"), "acknowledged\n")
 

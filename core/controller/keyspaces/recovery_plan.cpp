@@ -126,10 +126,13 @@ Result<Survivors> choose_survivors(const RecoveryRequest& request, const Catalog
   std::vector<std::string> risks;  // all of them, because one flag accepts them all
   if (std::string risk = damage_risk(*keyspace, survey); !risk.empty())
     risks.push_back(std::move(risk));
-  // A survivor of a failed recovery no longer reports its log once its node has restarted.
-  const raft::LogId log_end = log_end_of(*chosen, survey);
-  const bool is_known = !has_failed_before || log_end != raft::LogId{};
-  if (is_known && log_end < log_end_of(survivors[0], survey)) {
+  if (chosen != survivors.begin() &&
+      !(survey.is_survivor(*chosen) && survey.is_survivor(survivors[0]))) {
+    risks.push_back(fmt::format(
+        "may have newer writes on {}, because the logs cannot be compared: check that both nodes "
+        "run this release and report no error, or force the recovery",
+        survivors[0].node_name));
+  } else if (log_end_of(*chosen, survey) < log_end_of(survivors[0], survey)) {
     risks.push_back(fmt::format("has newer writes on {}: to lose them, force the recovery",
                                 survivors[0].node_name));
   }

@@ -144,6 +144,12 @@ Status Journal::check(raft::NodeId replica, const WritableLog& log) const {
   return corrupt("the folder journal is an old copy: this replica's log is ahead of it");
 }
 
+std::optional<raft::LogId> Journal::last_restored(raft::NodeId replica) const {
+  if (!has_records(replica)) return std::nullopt;
+  const auto& entries = members_.at(replica).missed.entries;
+  return entries.empty() ? std::nullopt : std::optional(entries.back().id);
+}
+
 Status Journal::attach(raft::NodeId replica, WritableLog* log) {
   Member& member = members_[replica];
   if (Status s = repeat(std::exchange(member.missed, {}), log); !s.ok()) return s;

@@ -57,6 +57,8 @@ class Journal {
   bool has_records(raft::NodeId replica) const { return members_.contains(replica); }
   // Before attach().  CORRUPT if the records show that the log or the journal is an old copy.
   Status check(raft::NodeId replica, const WritableLog& log) const;
+  // Before attach().  Returns the last of the restored entries, with which the log will end.
+  std::optional<raft::LogId> last_restored(raft::NodeId replica) const;
   // Gives the log the writes that it may have lost, and settles it.  It must have passed check(),
   // and must exist until detach().
   Status attach(raft::NodeId replica, WritableLog* log);

@@ -133,12 +133,31 @@ Status ReplicaSet::omit_if_damaged(const Keyspace& keyspace, raft::NodeId replic
   return Status();
 }
 
+// The survivors of a recovery never run again, but a repeated recovery must compare their logs.
+void ReplicaSet::report_survivors() {
+  const HostingRecord& record = hosting_->record();
+  for (const auto& [id, folder] : folders_) {
+    const Keyspace* old = recorded_keyspace(record, id);
+    if (old == nullptr || record.catalog->keyspace_of(id) != nullptr) continue;
+    const Result<raft::LogId> end = read_log_end(options_for(*old, id), *keys_);
+    if (!end) {
+      KVS_LOG(kWarn, "keyspace", "keyspace={} cannot read the log of its survivor: {}", old->name,
+              end.status().message());
+      continue;
+    }
+    ReplicaProgress progress{.last = *end};
+    if (shared_log_) progress.last = shared_log_->journal().last_restored(id).value_or(*end);
+    report([replica = id, progress](LocalReplicas& to) { to.on_progress(replica, progress); });
+  }
+}
+
 Status ReplicaSet::start(const Identity& identity) {
   {
     std::lock_guard lock(mutex_);
     if (topology_ == nullptr)
       topology_ = std::make_shared<Topology>(Topology{catalog_, identity, {}});
   }
+  if (!salvages_) report_survivors();
   if (Status s = follow_catalog(); !s.ok()) return s;
   const auto has_backup = [dir = options_.data_dir](const Keyspace& keyspace) {
     return has_staged_backup(staging_folder(dir, keyspace));

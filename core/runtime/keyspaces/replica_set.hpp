@@ -111,6 +111,7 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   // Handles the outcome of a step in starting a replica.  A salvage or a repair goes on without a
   // damaged one.
   Status omit_if_damaged(const Keyspace& keyspace, raft::NodeId replica, const Status& outcome);
+  void report_survivors();
   void deliver();
   void run();
   // Returns an error only if the node must stop.

@@ -22,6 +22,8 @@ class SharedLog {
   // If the replica's log does not open, `on_unreadable` decides the result.
   Status check_replica(raft::NodeId replica, const ReplicaOptions& options, const KeyringFile& keys,
                        FunctionRef<Status(const Status&)> on_unreadable) const;
+  // Read it before any replica has started.
+  const Journal& journal() const { return journal_; }
   LogWriter* writer() { return &*writer_; }
 
   // Checks the records in the background.  `on_error` runs on the writer's thread, before any other

@@ -5,6 +5,7 @@
 
 #include "runtime/clock.hpp"
 #include "runtime/engine/snapshot_export.hpp"
+#include "runtime/replica/stored_log.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -33,6 +34,16 @@ Status read_survivor(const Survivor& survivor, const Replica::Process& process,
   identity.id = survivor.id;
   return use(
       std::bind_front(export_snapshot_file, view->get(), identity, process.clock->wall_ms()));
+}
+
+Result<raft::LogId> read_log_end(const ReplicaOptions& options, const KeyringFile& keys) {
+  StoreOpener folder;
+  plugin::LogStore log;
+  if (Status s = folder.claim_log(options, /*may_create=*/false); !s.ok()) return s;
+  if (Status s = folder.open_log(options, keys, &log); !s.ok()) return s;
+  const Result<WritableLog::Extent> extent = StoredLog(&log).extent();
+  if (!extent) return extent.status();
+  return extent->last;
 }
 
 bool prefer_survivors(ReplicaFiles* files) {

@@ -22,6 +22,9 @@ Status read_survivor(const Survivor& survivor, const Replica::Process& process,
                      const KeyringFile& keys, const RestoreCheck& may_continue,
                      const std::function<Status(const SnapshotSource&)>& use);
 
+// Returns the end of a log that is closed, without the writes that only the journal has.
+Result<raft::LogId> read_log_end(const ReplicaOptions& options, const KeyringFile& keys);
+
 // For a salvage: swaps each keyspace with its predecessor, unless this node has completed the copy.
 // The survivors then serve, and no folder is deleted.  Returns true if the catalog has such a pair,
 // so that no newer one may replace it.
