@@ -10,7 +10,7 @@ import subprocess
 import time
 
 from damage import REPAIRS, await_health, files_of, flip_a_bit, repairing_cluster, under_writes
-from harness import MIB, TIMEOUT, equal, wait_for
+from harness import MIB, TIMEOUT, Cluster, equal, wait_for
 from spaces import (
     add_host,
     await_agreement,
@@ -41,6 +41,14 @@ def damage(node, pattern, text=PIECE):
 
 def await_log(node, text, count=1):
     wait_for(f"{node.name} to log '{text}'", lambda: node.log().count(text) >= count)
+
+
+def status_of(node):
+    return ok(node, "GET", "/keyspaces/events/cluster/status")
+
+
+def take_leadership(node):
+    request(node, "POST", "/keyspaces/events/cluster/leader", {"node_id": node.name})
 
 
 def await_status(node, text):
@@ -238,10 +246,31 @@ def test_the_leader_lacks_the_first_key_of_a_part():
             one.start()
 
         def is_outvoted_as_leader():
-            request(node, "POST", "/keyspaces/events/cluster/leader", {"node_id": node.name})
+            take_leadership(node)
             return "differs from that of the majority" in node.log()
 
         wait_for("the difference", is_outvoted_as_leader)
+
+
+def test_a_longer_part_of_the_leader_hides_no_difference():
+    with repairing_cluster(engine="sqlite") as cluster:
+        node = cluster[0]
+        create(node, "events")
+        for key in "a", "b", "c1", "c2", "c3", "d", "e":
+            ok(node, "PUT", f"/keyspaces/events/kv/{key}", VALUE if key in "abd" else "small")
+        await_agreement(node, "events")
+        for one in cluster.nodes:
+            one.stop()
+        for one, key in zip(cluster.nodes, (b"b", b"c2", b"c3"), strict=True):
+            change_unnoticed(one, key)
+            one.start()
+
+        def has_verdict_as_leader():
+            take_leadership(node)
+            return "differs" in node.log()
+
+        wait_for("the verdict", has_verdict_as_leader)
+        equal([one.name for one in cluster.nodes if "differs from that of the majority" in one.log()], [])
 
 
 def test_a_pass_needs_a_majority_until_its_end():
@@ -252,7 +281,7 @@ def test_a_pass_needs_a_majority_until_its_end():
 
         def restart_followers():
             for node in cluster.nodes:
-                if ok(node, "GET", "/keyspaces/events/cluster/status")["node"]["role"] != "leader":
+                if status_of(node)["node"]["role"] != "leader":
                     node.stop()
                     time.sleep(0.6)  # longer than the pause between two parts
                     node.restart()
@@ -277,6 +306,27 @@ def test_a_copy_outvotes_no_replica():
         await_status(right, "may be copies")
         await_log(wrong, "may be copies")
         equal(ok(right, "GET", "/keyspaces/events/kv/cold?raw"), VALUE)
+
+
+def test_a_snapshot_during_a_pass_outvotes_no_replica():
+    with Cluster(3, engine="sqlite", settings=REPAIRS | {"integrity.interval_ms": 6000}) as cluster:
+        wrong, copy, right = cluster.nodes
+        create(wrong, "events")
+        ok(wrong, "PUT", "/keyspaces/events/kv/large", VALUE)  # the state has only one part
+        ok(wrong, "PUT", "/keyspaces/events/kv/k", "acknowledged")
+        await_agreement(wrong, "events")
+        wait_for("a pass", lambda: status_of(wrong).get("verified_time_ms"))
+        wrong.stop()
+        change_unnoticed(wrong, b"k")
+        wrong.restart()
+        wait_for("the leadership", lambda: take_leadership(wrong) or status_of(wrong)["node"]["role"] == "leader")
+        copy.kill()
+        time.sleep(7)  # the next pass is due, and waits for the absent voter
+        ok(wrong, "PUT", "/keyspaces/events/kv/missed", "v")
+        ok(wrong, "POST", "/keyspaces/events/admin/snapshot")
+        copy.restart()
+        await_log(right, "differs")
+        assert "differs from that of the majority" not in right.log()
 
 
 def write_into_the_journal(node, names):

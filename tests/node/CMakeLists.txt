@@ -11,7 +11,7 @@ kvs_test(node_cluster_test LABEL unit
   SOURCES address_test.cpp bootstrap_cluster_test.cpp cluster_test.cpp contradiction_test.cpp deadline_test.cpp forwarding_test.cpp
     history_cluster_test.cpp lease_cluster_test.cpp level_cluster_test.cpp local_reads_test.cpp
     member_test.cpp message_limits_test.cpp random_test.cpp requests_cluster_test.cpp
-    snapshot_verb_test.cpp space_test.cpp stop_test.cpp transfer_test.cpp zones_test.cpp
+    snapshot_verb_test.cpp space_test.cpp stop_test.cpp transfer_test.cpp verification_test.cpp zones_test.cpp
   LINK kvs_sim_support)
 target_link_libraries(node_cluster_test PRIVATE nlohmann_json::nlohmann_json)
 

@@ -39,6 +39,19 @@ TEST_CASE("a skipped or evicted hash is unavailable") {
   CHECK(ends.controls[1].code == Code::kNotFound);
 }
 
+TEST_CASE("a snapshot ends the wait for the hashes that it covers, and marks later ones") {
+  Ends ends;
+  StateHashes hashes;
+  hashes.wait(5, make_control(&ends, 100));
+  hashes.wait(6, make_control(&ends, 100));
+  hashes.skip_to(5);
+  REQUIRE(ends.controls.size() == 1);
+  CHECK(ends.controls[0].code == Code::kNotFound);
+  hashes.add(hash_at(6), /*may_be_copy=*/true);
+  REQUIRE(ends.controls.size() == 2);
+  CHECK(ends.controls[1].json.ends_with(R"("may_be_copy":true})"));
+}
+
 TEST_CASE("waiting ends at the deadline, at the bound and at shutdown") {
   Ends ends;
   {

@@ -1,7 +1,7 @@
 #include "node/maintenance/verification.hpp"
 
 #include <algorithm>
-#include <set>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -19,8 +19,17 @@ constexpr uint64_t kVerifiedPartBytes = 1 << 20;
 constexpr uint64_t kPartPauseMs = 250;
 // A member also reads its log before it responds for the last part.
 constexpr uint64_t kPartTimeoutMs = 60'000;
+// A replica that restarts can lose a request without closing its node's connection.
+constexpr uint64_t kRequestTimeoutMs = 5'000;
 // Limit on the delay after a start, and after a pass that has left a dispute or missed a member.
 constexpr uint64_t kPassDelayMsMax = 3'600'000;
+
+std::optional<kv::Checkpoint> next_part_of(JsonFields& response) {
+  const std::optional<std::string> key = sdk::base64_decode(response.string("next_key", ""));
+  const uint64_t table = response.number("next_table", kv::kTableCount);
+  if (!key || table >= kv::kTableCount) return std::nullopt;
+  return kv::Checkpoint{kVerifiedPartBytes, static_cast<uint32_t>(table), *key};
+}
 
 }  // namespace
 
@@ -30,18 +39,23 @@ Verification::Verification(Context& ctx, Proposer& proposer, Forwarder& forwarde
   // The keyspaces of a node begin at different times.
   const uint64_t delay_ms = std::min(ctx.options().verify_interval_ms, kPassDelayMsMax);
   next_pass_ms_ = ctx.now_ms() + delay_ms - delay_ms * ctx.identity().cluster[0] / 300;
+  hashes_.skip_to(ctx.applied().index.value);
 }
 
 // ---- Every member
 
 void Verification::on_part_hash(const kv::StateHash& hash) {
-  if (hash.index > newest_.index) newest_ = hash;
-  hashes_.add(hash);
+  hashes_.add(hash, /*may_be_copy=*/copied_at_.value != 0);
+}
+
+void Verification::on_state_replaced() {
+  copied_at_ = ctx_.applied().index;
+  hashes_.skip_to(copied_at_.value);
 }
 
 void Verification::part_hash(ControlPtr control) {
   const uint64_t index = JsonFields(control->json).number("index", 0);
-  hashes_.wait(index, std::move(control), /*may_be_copy=*/copied_at_.value != 0);
+  hashes_.wait(index, std::move(control));
 }
 
 void Verification::take_result(ControlPtr control) {
@@ -80,6 +94,8 @@ void Verification::tick(uint64_t now_ms) {
     return;
   next_part_ms_ = now_ms + kPartPauseMs;
   if (pass_ && pass_->outstanding != 0) {
+    const PassPtr pass = pass_;
+    for (const raft::NodeId id : std::exchange(pass->unanswered, {})) ask_for_hash(pass, id);
     // A replica that stops shares its connection with others, so its request would only time out.
     const auto is_in_vain = [this](raft::NodeId member, const Control& ask) {
       return ask.verb == kPartHashVerb && !responds(member);
@@ -127,7 +143,7 @@ void Verification::begin_pass() {
 void Verification::ask(raft::NodeId member, const char* verb, std::string arguments,
                        Completion<ControlOutcome>::Fn done) {
   ControlPtr request = own_request(Addressee::kMember, verb, std::move(arguments),
-                                   ctx_.now_ms() + kPartTimeoutMs, std::move(done));
+                                   ctx_.now_ms() + kRequestTimeoutMs, std::move(done));
   if (member != ctx_.identity().id) return forwarder_.ask_member(member, std::move(request));
   if (request->verb == kPartHashVerb) return part_hash(std::move(request));
   take_result(std::move(request));
@@ -139,19 +155,25 @@ void Verification::ask_members(const PassPtr& pass, const ProposalOutcome& check
     pass->outstanding = 0;
     return;
   }
-  const uint64_t index = checkpoint.at.index.value;
-  if (pass->first_index == 0) pass->first_index = index;
+  pass->index = checkpoint.at.index.value;
+  if (pass->first_index == 0) pass->first_index = pass->index;
+  pass->deadline_ms = ctx_.now_ms() + kPartTimeoutMs;
   pass->outstanding = pass->members.size();
-  for (const auto& member : std::map(pass->members)) {
-    ask(member.first, kPartHashVerb, text_of(nlohmann::json{{"index", index}}),
-        [this, pass, index, id = member.first](ControlOutcome&& outcome) {
-          JsonFields response(outcome.json);
-          pass->members.at(id).hash = response.string("hash", "");
-          pass->members.at(id).end = response.string("end", "");
-          pass->members.at(id).may_be_copy |= response.boolean("may_be_copy", false);
-          if (--pass->outstanding == 0 && pass == pass_) end_part(index);
-        });
-  }
+  for (const auto& member : std::map(pass->members)) ask_for_hash(pass, member.first);
+}
+
+void Verification::ask_for_hash(const PassPtr& pass, raft::NodeId id) {
+  const auto on_response = [this, pass, id](ControlOutcome&& outcome) {
+    const bool may_come = outcome.code == Code::kTimeout || outcome.code == Code::kIndeterminate;
+    if (may_come && ctx_.now_ms() < pass->deadline_ms) return pass->unanswered.push_back(id);
+    JsonFields response(outcome.json);
+    Member& member = pass->members.at(id);
+    member.hash = response.string("hash", "");
+    member.next_part = next_part_of(response);
+    member.may_be_copy |= response.boolean("may_be_copy", false);
+    if (--pass->outstanding == 0 && pass == pass_) end_part();
+  };
+  ask(id, kPartHashVerb, text_of(nlohmann::json{{"index", pass->index}}), on_response);
 }
 
 void Verification::drop_silent_members() {
@@ -168,38 +190,36 @@ void Verification::drop_silent_members() {
   });
 }
 
-// The next part begins at the leader's next key, and would skip keys that only others have.
-void Verification::compare_ends() {
-  std::set<std::string> ends;
-  for (const auto& [id, member] : pass_->members) ends.insert(member.end);
-  if (ends.erase("") == 0) {
-    for (auto& [id, member] : pass_->members) member.hash += member.end;
-  } else if (ends.size() > 1) {
-    KVS_LOG(kWarn, "node",
-            "the members have different keys: upgrade all of them to find the wrong one");
-    pass_->has_open_dispute = true;
+// Members with different keys end a part at different places.  Any but the first would skip keys.
+// Earlier releases do not report theirs.
+void Verification::choose_next_part() {
+  std::optional<kv::Checkpoint>& first = pass_->part;
+  first.reset();
+  for (const auto& [id, member] : pass_->members) {
+    const std::optional<kv::Checkpoint>& next = member.next_part;
+    if (next && (!first || std::tie(next->table, next->key) < std::tie(first->table, first->key)))
+      first = next;
   }
 }
 
-void Verification::end_part(uint64_t index) {
+void Verification::end_part() {
   next_part_ms_ = ctx_.now_ms() + kPartPauseMs;
   drop_silent_members();
   const raft::Configuration& configuration = ctx_.raft().configuration();
   const auto is_voter = [&](const auto& member) { return configuration.is_voter(member.first); };
-  if (newest_.index != index || !pass_->members.contains(ctx_.identity().id) ||
+  if (!pass_->members.contains(ctx_.identity().id) ||
       std::cmp_less(std::ranges::count_if(pass_->members, is_voter), configuration.quorum())) {
     KVS_LOG(kWarn, "node", "the verification begins again, because a part has failed or timed out");
     next_pass_ms_ = ctx_.now_ms() + std::min(ctx_.options().verify_interval_ms, kPartTimeoutMs);
     return pass_.reset();
   }
-  pass_->part = newest_.next_part;
-  compare_ends();
+  choose_next_part();
   std::map<std::string, size_t> voters;  // by hash
   for (const auto& [id, member] : pass_->members)
     voters[member.hash] += configuration.is_voter(id) ? 1U : 0U;
   if (voters.size() == 1) return;
   for (auto& [id, member] : pass_->members) {
-    if (voters[member.hash] < configuration.quorum()) member.differs_at = index;
+    if (voters[member.hash] < configuration.quorum()) member.differs_at = pass_->index;
   }
 }
 

@@ -14,6 +14,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "node/context.hpp"
 #include "node/maintenance/state_hashes.hpp"
@@ -22,6 +23,8 @@
 
 namespace kvstore::node {
 
+// Asks a member for the hash of a part.
+inline constexpr const char* kPartHashVerb = "verify.hash";
 // Tells a member that has hashed all parts how the pass has ended.
 inline constexpr const char* kPassResultVerb = "verify.result";
 
@@ -33,16 +36,16 @@ class Verification {
 
   void tick(uint64_t now_ms);
   void on_part_hash(const kv::StateHash& hash);
-  void on_state_replaced() { copied_at_ = ctx_.applied().index; }
+  void on_state_replaced();
   void part_hash(ControlPtr control);
   void take_result(ControlPtr control);
   void cancel(const std::string& message);
 
  private:
   struct Member {
-    std::string hash;         // of the current part
-    std::string end;          // of that part; empty if the member's release does not report it
-    uint64_t differs_at = 0;  // an index at which its hash was disputed; 0: none
+    std::string hash;                         // of the current part
+    std::optional<kv::Checkpoint> next_part;  // where that part has ended
+    uint64_t differs_at = 0;                  // an index at which its hash was disputed; 0: none
     bool may_be_copy = false;
   };
   struct Pass {
@@ -50,6 +53,9 @@ class Verification {
     std::optional<kv::Checkpoint> part;           // none: all are done
     std::map<raft::NodeId, Member> members = {};  // that have hashed every part so far
     uint64_t first_index = 0;                     // of its checkpoints
+    uint64_t index = 0;                           // of the current one
+    uint64_t deadline_ms = 0;                     // for its hashes
+    std::vector<raft::NodeId> unanswered = {};    // to be asked again
     size_t outstanding = 0;                       // the proposal, or responses
     bool has_open_dispute = false;                // a difference that this pass cannot settle
   };
@@ -61,9 +67,10 @@ class Verification {
   void ask(raft::NodeId member, const char* verb, std::string arguments,
            Completion<ControlOutcome>::Fn done);
   void ask_members(const PassPtr& pass, const ProposalOutcome& checkpoint);
+  void ask_for_hash(const PassPtr& pass, raft::NodeId id);
   void drop_silent_members();
-  void compare_ends();
-  void end_part(uint64_t index);
+  void choose_next_part();
+  void end_part();
   void end_pass();
 
   Context& ctx_;
@@ -72,7 +79,6 @@ class Verification {
   const std::function<void(const Status&)> stop_;
 
   StateHashes hashes_;
-  kv::StateHash newest_;
   raft::Index copied_at_ = ctx_.raft().log().base().index;  // 0: no copy, or a confirmed one
   PassPtr pass_;                                            // null except on the leader
   uint64_t next_pass_ms_;
