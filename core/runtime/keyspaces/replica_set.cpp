@@ -138,7 +138,7 @@ void ReplicaSet::report_survivors() {
   const HostingRecord& record = hosting_->record();
   for (const auto& [id, folder] : folders_) {
     const Keyspace* old = recorded_keyspace(record, id);
-    if (old == nullptr || record.catalog->keyspace_of(id) != nullptr) continue;
+    if (old == nullptr || record.catalog->keyspace_of(id) != nullptr || is_damaged(id)) continue;
     const Result<raft::LogId> end = read_log_end(options_for(*old, id), *keys_);
     if (!end) {
       KVS_LOG(kWarn, "keyspace", "keyspace={} cannot read the log of its survivor: {}", old->name,
