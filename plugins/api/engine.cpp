@@ -95,6 +95,7 @@ class PendingRead final : public PendingWork {
 
   void enqueue(sdk::Reader opened) {
     if (caller_.exempt == 0) call.set_exempt();
+    term_ = std::max(term_, opened.term());
     const bool has_room =
         cost_ == ReadCost::kSmall && context.queued_readers < context.queued_readers_max;
     if (has_room || is_reopening_) {
@@ -133,6 +134,7 @@ class PendingRead final : public PendingWork {
       complete([&] {
         if (failure) std::rethrow_exception(std::exchange(failure, nullptr));
         sdk::Reader closed_before_resuming = std::move(reader);
+        closed_before_resuming.set_term(term_);
         fn_(closed_before_resuming);
       });
     }
@@ -146,6 +148,7 @@ class PendingRead final : public PendingWork {
   bool is_limited_ = false;  // a rate limit may refuse it
   bool is_reopening_ = false;
   uint64_t started_ns_ = 0, queued_ns_ = 0;
+  uint64_t term_ = 0;  // in which the read was confirmed
   sdk::Reader reader_;
 };
 

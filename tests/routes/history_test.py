@@ -2,8 +2,10 @@
 
 Method: requests to real servers.  tests/unit/kv compares the history with a model.
 """
+import contextlib
+
 from api import call, ok, put_all
-from harness import MIB, Cluster, basic, equal
+from harness import MIB, Cluster, basic, equal, wait_for
 
 
 def pages(node, **query):
@@ -65,3 +67,14 @@ def test_pages_are_bounded():
         put_all(node, {b"other/%d" % number: b"" for number in range(50_000)})
         equal([page["count"] for page in pages(node, prefix="large")], [0, 2, 2, 1])
         equal([page["count"] for page in pages(node, key="large", keys_only="true")], [5])
+
+
+def test_scans_report_the_new_term():
+    with Cluster(3) as cluster:
+        survivors = cluster.followers()
+        cluster.leader().stop()
+        for node, path in zip(survivors, ("kv", "history"), strict=True):
+            term = wait_for("a leader", lambda node=node: node.kv.Range(key=b"a")).header.raft_term
+            with contextlib.closing(node.connect(node.http_port)) as connection:
+                connection.request("GET", f"/api/v1/{path}?prefix=a")
+                equal(connection.getresponse().getheader("X-Kvstore-Term"), str(term))

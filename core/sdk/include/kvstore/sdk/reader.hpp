@@ -33,6 +33,8 @@ class Reader {
   explicit operator bool() const { return raw_ != nullptr; }
   // Returns the Raft term in which the read was confirmed, or 0 if that is unknown.
   uint64_t term() const { return term_; }
+  // For a stale reader that was opened in place of a confirmed one.
+  void set_term(uint64_t term) { term_ = term; }
   uint64_t revision() const {
     uint64_t revision = 0;
     call_engine(engine_->read_revision, raw_.get(), &revision);
