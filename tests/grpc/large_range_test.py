@@ -6,7 +6,9 @@ import http.client
 import json
 import random
 import re
+import threading
 
+import grpc
 from google.protobuf.json_format import MessageToDict
 from harness import MIB, SANITIZED, Cluster, equal, fails, pb, prefix, wait_for
 from raw_http2 import PUT, RANGE, REFUSED_STREAM, Client, framed, metric, window_update
@@ -244,3 +246,33 @@ def test_a_response_that_cannot_continue_is_no_success():
         with fails("OUT_OF_RANGE", "etcdserver: mvcc: required revision has been compacted"):
             node.kv.Range(**ALL, revision=2)
         others.close()
+
+
+def test_a_read_of_the_newest_state_is_never_compacted():
+    def compact():
+        while not done.is_set():
+            node.kv.Compact(revision=node.kv.Put(key=b"other").header.revision)
+
+    with Cluster() as (node,), concurrent.futures.ThreadPoolExecutor() as pool:
+        fill(node, 200, 55_000)
+        stalled = [stall(node, 300)[0] for _ in range(2)]  # they take the memory and the readers
+        done = threading.Event()
+        compactor = pool.submit(compact)
+        try:
+            for _ in range(200):
+                try:
+                    node.kv.Range(**ALL, sort_target="MOD", limit=1)
+                except grpc.RpcError as error:
+                    equal(error.code(), grpc.StatusCode.UNAVAILABLE)
+        finally:
+            done.set()
+        compactor.result()
+        for client in stalled:
+            client.close()
+
+
+def test_a_key_that_is_too_long_is_absent_from_a_large_response():
+    with Cluster() as (node,):
+        fill(node, 40, 1_000_000)
+        reads = [{"request_range": ALL}, {"request_range": {"key": b"x" * 5000}}]
+        equal([one.response_range.count for one in node.kv.Txn(success=reads).responses], [40, 0])

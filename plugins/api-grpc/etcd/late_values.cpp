@@ -109,7 +109,13 @@ Task<> LateValues::send_pieces(Message* response) {
       piece = next_piece(nullptr);
     } else {
       HeldRead& read = reads_.at(value_at(position_.placeholder).revision);
-      co_await read.step(read_piece);
+      try {
+        co_await read.step(read_piece);
+      } catch (const EngineError& error) {
+        // The client may not have named this revision, and must repeat the read.
+        if (error.status != KVS_E_COMPACTED) throw;
+        throw Status(Code::kUnavailable, "the values were compacted before they could be sent");
+      }
     }
     rest_bytes_ -= piece.size();
     call_.send_piece({}, std::exchange(piece, {}), rest_bytes_);
