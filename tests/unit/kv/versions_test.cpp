@@ -6,6 +6,7 @@
 #include <random>
 
 #include "kv/records/version_hints.hpp"
+#include "kv/watch/change_reader.hpp"
 #include "value_at.hpp"
 
 namespace kvstore::kv::test::versions_test {
