@@ -25,9 +25,9 @@ def print_version(program: str) -> None:
     print(subprocess.check_output([program, "--version"], text=True).splitlines()[0])
 
 
-def config_map(number: int) -> dict[str, Any]:
+def config_map(number: int, size: int = VALUE_BYTES) -> dict[str, Any]:
     return {"metadata": {"name": f"object-{number:07}"},
-            "data": {"text": random.randbytes(VALUE_BYTES // 2).hex()}}
+            "data": {"text": random.randbytes(size // 2).hex()}}
 
 
 class Client:
@@ -39,14 +39,19 @@ class Client:
         self.thread = threading.local()
         self.latencies: list[float] = []
 
-    def request(self, method: str, path: str, body: Any = None) -> Any:
+    def request(self, method: str, path: str, body: Any = None, waits: bool = False) -> Any:
+        """With `waits`, repeats a request for two minutes while the server's cache is not ready."""
         if not hasattr(self.thread, "connection"):
             self.thread.connection = http.client.HTTPSConnection("127.0.0.1", self.port,
                                                                  context=self.tls)
         started = time.monotonic()
-        self.thread.connection.request(method, path, body and json.dumps(body), self.headers)
-        response = self.thread.connection.getresponse()
-        text = response.read()
+        while True:
+            self.thread.connection.request(method, path, body and json.dumps(body), self.headers)
+            response = self.thread.connection.getresponse()
+            text = response.read()
+            if not waits or response.status != http.HTTPStatus.TOO_MANY_REQUESTS or time.monotonic() > started + 120:
+                break
+            time.sleep(0.1)
         self.latencies.append((time.monotonic() - started) * 1000)
         if response.status >= 300:
             harness.fail(f"{method} {path}: status {response.status}: {text[:300]!r}")
