@@ -11,6 +11,7 @@ import time
 
 from backup.agent import Agent
 from harness import BUILD, MIB, Cluster, Program, basic, equal, wait_for
+from harness.relay import Relay
 from spaces import (await_agreement, client, create, fill_small_disk, folders, ok, refusal, request, run_client,
                     small_disk, turn_auth_on, use_small_disk)
 
@@ -123,6 +124,38 @@ def test_a_backup_names_the_keyspaces_that_it_omits():
         for name in "events", "jobs", "later":
             ok(node, "DELETE", "/keyspaces/" + name)
         equal(warning(), "")
+
+
+def log_of_a_late_keyspace(on_status):
+    """Creates a keyspace just before the agent stops.  `on_status` may then disturb its requests for the status."""
+    def serve(link):
+        def requests(pieces):
+            for piece in pieces:
+                if is_stopping and b"/cluster/status" in piece:
+                    on_status()
+                yield piece
+        link.forward(requests)
+
+    is_stopping = False
+    with Cluster(1) as cluster, Relay(cluster[0].http_port, serve) as relay:
+        running = Agent(cluster, cluster.dir / "backup", changes="10s")
+        running.command[running.command.index("--server") + 1] = relay.address
+        with running:
+            running.wait_log("stored a base")
+            create(cluster[0], "later")
+            is_stopping = True
+        return running.log()
+
+
+def test_a_slow_cluster_does_not_hide_an_omitted_keyspace():
+    assert "not 'later'" in log_of_a_late_keyspace(lambda: time.sleep(3))
+
+
+def test_an_agent_says_that_it_cannot_list_the_keyspaces():
+    def hang_up():
+        raise ConnectionError
+
+    assert "cannot tell whether this backup lacks a new keyspace" in log_of_a_late_keyspace(hang_up)
 
 
 def test_a_restored_status_key_is_neither_a_backup_nor_an_agent():

@@ -11,8 +11,6 @@
 namespace kvstore::backup {
 namespace {
 
-// A warning must not use up the time for the last base.
-constexpr std::chrono::seconds kKeyspaceCheckTimeout{2};
 constexpr std::chrono::milliseconds kBaseSlotInterval{100};
 
 // Returns a text that changes with the access rules and with the quotas of namespaces.
@@ -65,7 +63,6 @@ BaseTaker::~BaseTaker() {
 bool BaseTaker::finish(client::Client& client, Clock::time_point deadline) {
   // The thread may be busy with a scheduled base, which is not needed.
   if (const client::Result<std::string> settings = read_settings(client)) {
-    check_keyspaces();
     const std::lock_guard lock(mutex_);
     if (*settings == base_settings_ && !session_.is_base_required()) return true;
   }
@@ -102,10 +99,12 @@ bool BaseTaker::step(client::Client& client) {
     session_.monitor.log_failure("read the access rules and namespaces", settings.error());
     return false;
   }
-  if (is_check_due && last_base_ && !is_last_step_) check_keyspaces();
   has_unsaved_settings_ = last_base_ && *settings != base_settings_;
   const char* reason = reason_for_base(*settings);
-  if (reason == nullptr) return true;
+  if (reason == nullptr) {
+    if (is_check_due && !is_last_step_) check_keyspaces(client);  // repeated after an error too
+    return true;
+  }
   std::counting_semaphore<>* slots = session_.options.base_slots;
   while (slots != nullptr && !slots->try_acquire()) {
     if (!session_.sleep(kBaseSlotInterval)) return false;
@@ -180,17 +179,17 @@ bool BaseTaker::take_base(client::Client& client, const char* reason) {
 }
 
 // A keyspace may be created long before the next base.
-void BaseTaker::check_keyspaces() {
-  if (!session_.options.client.keyspace.empty()) return;
-  auto client = session_.connect();
-  if (!client) return;
-  session_.limit_calls(*client, Clock::now() + kKeyspaceCheckTimeout);
-  const auto status = client->status();
-  if (!status) return;
-  if (nlohmann::json::parse(status->json, nullptr, false).contains("other_keyspaces"))
-    return warn_of_omissions(*client, /*repeats=*/false);
-  const std::lock_guard lock(mutex_);
-  omitted_.clear();
+std::optional<client::Error> BaseTaker::check_keyspaces(client::Client& client) {
+  if (!session_.options.client.keyspace.empty()) return std::nullopt;
+  const auto status = client.status();
+  if (!status) return status.error();
+  if (nlohmann::json::parse(status->json, nullptr, false).contains("other_keyspaces")) {
+    warn_of_omissions(client, /*repeats=*/false);
+  } else {
+    const std::lock_guard lock(mutex_);
+    omitted_.clear();
+  }
+  return std::nullopt;
 }
 
 void BaseTaker::warn_of_omissions(client::Client& client, bool repeats) {

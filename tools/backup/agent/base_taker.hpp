@@ -25,13 +25,15 @@ class BaseTaker {
   bool finish(client::Client& client, Clock::time_point deadline);
   // Returns true if a change of users, roles or namespaces was seen that no base has.
   bool has_unsaved_settings() const { return has_unsaved_settings_; }
+  // Warns if the backup lacks a keyspace that was not named yet.  Returns the error if it cannot
+  // tell.
+  std::optional<client::Error> check_keyspaces(client::Client& client);
 
  private:
   void run();
   // These log their errors, and return false after one.
   bool step(client::Client& client);
   bool take_base(client::Client& client, const char* reason);
-  void check_keyspaces();
   void warn_of_omissions(client::Client& client, bool repeats);
   // Returns null if no base is due.
   const char* reason_for_base(const std::string& settings) const;
