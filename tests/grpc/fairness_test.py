@@ -4,10 +4,10 @@ import http.client
 from pathlib import Path
 
 from harness import MIB, SANITIZED, Cluster, equal, messages, pb, prefix, wait_for
+from long_keys import LONG_KEYS, fill_long_keys
 from raw_http2 import PUT, RANGE, WATCH, Client, framed, metric, window_update
 
 ALL = prefix(b"k/")
-SORTED = ALL | {"sort_target": "VALUE"}  # such a response is held whole
 SMALL_MEMORY = {"max_memory_bytes": 16 * MIB}
 
 
@@ -40,10 +40,9 @@ def test_scans_do_not_starve_other_calls():
 
 def test_calls_continue_beside_a_huge_response():
     with Cluster(options=SMALL_MEMORY) as (node,):
-        for key in range(9):
-            node.kv.Put(key=b"k/%d" % key, value=bytes(MIB))
+        fill_long_keys(node, 9 * MIB)
         client = Client(node, window=1000)
-        huge = start_unread(client, RANGE, pb.RangeRequest(**SORTED))
+        huge = start_unread(client, RANGE, pb.RangeRequest(**LONG_KEYS))
         equal(client.call(PUT, framed(pb.PutRequest(key=b"key", value=bytes(100_000)))).code, "OK")
         client.send(window_update(huge, 10 * MIB))
         equal(client.finish(huge).code, "OK")
@@ -51,9 +50,8 @@ def test_calls_continue_beside_a_huge_response():
 
 def test_client_that_stops_midway_loses_its_memory():
     with Cluster(options=SMALL_MEMORY | {"send_timeout_ms": 200}) as (node,):
-        for key in range(13):
-            node.kv.Put(key=b"k/%d" % key, value=bytes(MIB))
-        assert Client(node, window=4 * MIB).call(RANGE, framed(pb.RangeRequest(**SORTED))).reset
+        fill_long_keys(node, 13 * MIB)
+        assert Client(node, window=4 * MIB).call(RANGE, framed(pb.RangeRequest(**LONG_KEYS))).reset
         gateway = http.client.HTTPConnection(node.address)
         gateway.request("POST", "/v3/kv/range", '{"key": "AA==", "range_end": "AA==", "sort_target": "VALUE"}')
         with gateway.getresponse() as response:

@@ -6,6 +6,7 @@ import socket
 
 import raw_http2 as h2
 from harness import MIB, SANITIZED, Cluster, equal, pb, prefix, wait_for
+from long_keys import LONG_KEYS, fill_long_keys
 from raw_http2 import PUT, RANGE, TXN, WATCH, Client, frame, framed, metric
 
 MEMORY_LIMIT = 32 * MIB
@@ -150,16 +151,15 @@ def test_slow_requests():
 
 def test_unread_responses():
     with attack(send_timeout_ms=500, min_bytes_per_second=1 << 30) as (node, connect):
-        for key in range(10):
-            node.kv.Put(key=b"large/%d" % key, value=bytes(100_000))
-        request = framed(pb.RangeRequest(**prefix(b"large/"), sort_target="VALUE"))  # held whole
+        count = fill_long_keys(node, 1_000_000)
+        request = framed(pb.RangeRequest(**LONG_KEYS))
         for window in (0, 1 << 30):  # stopped by HTTP/2, and by TCP
             for _ in range(5):
                 connect(window=window).start_many(100, RANGE, request)
                 check_serves(node)
         wait_for("the calls to end", lambda: metric(node, "requests_total", "KV/Range") > 1010)
         wait_for("memory to be taken back", lambda: metric(node, "memory_bytes") <= MEMORY_LIMIT * 0.75)
-        equal(node.kv.Range(**prefix(b"large/")).count, 10)
+        equal(node.kv.Range(**LONG_KEYS).count, count)
 
 
 def check_unread_lists(**order):

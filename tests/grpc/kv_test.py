@@ -5,6 +5,7 @@ import shutil
 import tempfile
 
 from harness import MIB, REQUIRE_LEADER, Cluster, equal, fails, pb, prefix, wait_for
+from long_keys import LONG_KEYS, fill_long_keys
 
 TOO_LARGE = "INVALID_ARGUMENT", "etcdserver: request is too large"
 TOO_MANY_OPERATIONS = "INVALID_ARGUMENT", "etcdserver: too many operations in txn request"
@@ -139,8 +140,10 @@ def test_large_results():
 def test_response_above_the_memory_limit():
     with Cluster(options={"max_memory_bytes": 16 * MIB}) as (node,):
         fill(node, 34, bytes(MIB // 2))
+        fill_long_keys(node, 17 * MIB)
         with fails("RESOURCE_EXHAUSTED", "etcdserver: too many requests"):
-            node.kv.Range(**ALL, sort_target="VALUE")
+            node.kv.Range(**LONG_KEYS)
+        equal(len(node.kv.Range(**ALL, sort_target="VALUE").kvs), 34)
         equal(len(node.kv.Range(**ALL, sort_target="MOD").kvs), 34)
         equal(len(node.kv.Range(**ALL).kvs), 34)
         equal(len(node.kv.Range(**ALL, limit=8).kvs), 8)

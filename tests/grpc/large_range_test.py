@@ -7,14 +7,16 @@ import json
 import random
 import re
 import threading
+from pathlib import Path
 
 import grpc
 from google.protobuf.json_format import MessageToDict
-from harness import MIB, SANITIZED, Cluster, equal, fails, pb, prefix, wait_for
-from raw_http2 import PUT, RANGE, REFUSED_STREAM, Client, framed, metric, window_update
+from harness import MIB, SANITIZED, Cluster, basic, equal, fails, pb, prefix, wait_for
+from raw_http2 import INTERNAL_ERROR, PUT, RANGE, REFUSED_STREAM, Client, framed, metric, window_update
 
 ALL = prefix(b"k/")
 TXN = "/etcdserverpb.KV/Txn"
+DELETE = "/etcdserverpb.KV/DeleteRange"
 LIST = framed(pb.RangeRequest(**ALL))
 
 
@@ -27,6 +29,10 @@ def fill(node, count, size):
     for first in range(0, count, step):
         node.kv.Txn(success=[{"request_put": {"key": b"k/%05d" % i, "value": value_of(i, size)}}
                              for i in range(first, min(first + step, count))])
+
+
+def bytes_read(node):
+    return int(re.search(r"rchar: (\d+)", Path(f"/proc/{node.process.pid}/io").read_text())[1])
 
 
 def check_values(values, count, size):
@@ -58,6 +64,61 @@ def test_three_pages_of_pods():
 
 def test_a_sorted_page_of_large_nodes():
     check_pages(1, 55_000, 256 * MIB, sort_target="MOD")
+
+
+def test_each_kind_of_response_can_exceed_the_memory_limit():
+    with Cluster() as (node,):
+        fill(node, 10_000, 55_000)
+        before, marker = node.rss("VmRSS"), {"request_put": {"key": b"marker"}}
+        by_value, old = ALL | {"sort_target": "VALUE"}, ALL | {"revision": node.status()["revision"]}
+        for read in (
+            lambda: node.kv.Range(**by_value).kvs,
+            lambda: next(node.kv.RangeStream(**ALL, min_mod_revision=1)).range_response.kvs,
+            lambda: node.kv.Txn(success=[marker, {"request_range": by_value}]).responses[1].response_range.kvs,
+            lambda: node.kv.Txn(success=[marker, {"request_range": old}]).responses[1].response_range.kvs,
+            lambda: node.kv.DeleteRange(**ALL, prev_kv=True).prev_kvs,
+        ):
+            check_values((kv.value for kv in read()), 10_000, 55_000)
+        growth = node.rss("VmHWM") - before
+        print(f"peak RSS grew by {growth // MIB} MiB")
+        assert SANITIZED or growth < 256 * MIB
+
+
+def test_values_that_differ_late_are_sorted():
+    generator = random.Random(1)
+    with Cluster(options={"max_request_bytes": 8 * MIB}) as (node,):
+        items = [(b"k/%03d" % i, bytes(generator.choice([0, 167_772, 900_000, 2 * MIB])) + generator.choice([b"", b"\0", b"a", b"\xff"]))
+                 for i in range(100)]
+        for key, value in items:
+            node.kv.Put(key=key, value=value)
+        for order in "ASCEND", "DESCEND":
+            expected = sorted(items, key=lambda item: item[1], reverse=order == "DESCEND")
+            request = ALL | {"sort_target": "VALUE", "sort_order": order}
+            written = node.kv.Txn(success=[{"request_put": {"key": b"marker"}}, {"request_range": request}])
+            for found in node.kv.Range(**request), written.responses[1].response_range:
+                assert [(kv.key, kv.value) for kv in found.kvs] == expected
+            found = node.kv.Range(**request, keys_only=True, limit=60)
+            equal([(kv.key, kv.value) for kv in found.kvs], [(key, b"") for key, _ in expected[:60]])
+
+
+def test_equal_values_are_read_only_a_few_times():
+    with Cluster() as (node,):
+        value = random.Random(1).randbytes(55_000)  # the store would compress zeros
+        for first in range(0, 5000, 10):
+            node.kv.Txn(success=[{"request_put": {"key": b"k/%05d" % i, "value": value}} for i in range(first, first + 10)])
+        before = bytes_read(node)
+        equal([kv.key for kv in node.kv.Range(**ALL, sort_target="VALUE", limit=1).kvs], [b"k/00000"])
+        passes = (bytes_read(node) - before) / (5000 * 55_000)
+        print(f"the values were read {passes:.1f} times")
+        assert 1 <= passes < 6
+
+
+def test_a_write_whose_response_exceeds_the_limit_of_grpc_has_taken_effect():
+    with Cluster() as (node,):
+        fill(node, 20, 1_000_000)
+        with fails("UNAVAILABLE", "the write has taken effect, but the response exceeds 2 GiB"):
+            node.kv.Txn(success=[{"request_put": {"key": b"marker"}}, *[{"request_range": ALL}] * 120])
+        equal(node.kv.Range(key=b"marker").count, 1)
 
 
 def random_range(generator, newest):
@@ -118,9 +179,9 @@ def test_a_large_transaction_equals_its_ranges():
         assert (status, json.loads(body)) == (200, MessageToDict(response, preserving_proto_field_name=True))
 
 
-def stall(node, calls=1, request=LIST, path=RANGE):
+def stall(node, calls=1, request=LIST, path=RANGE, fields=None):
     client = Client(node, window=100)
-    streams = client.start_many(calls, path, request)
+    streams = client.start_many(calls, path, request, fields)
     for stream in streams:
         client.wait(lambda response=client.responses[stream]: response.data or response.ended)
         assert not client.responses[stream].ended, client.responses[stream]
@@ -248,6 +309,40 @@ def test_a_response_that_cannot_continue_is_no_success():
         others.close()
 
 
+def test_previous_values_survive_a_compaction():
+    with Cluster() as (node,):
+        fill(node, 8000, 55_000)  # more steps than a response keeps readers
+        client, (stream,) = stall(node, request=framed(pb.DeleteRangeRequest(**ALL, prev_kv=True)), path=DELETE)
+        delete_and_compact(node)
+        deleted, = resume(client, stream).messages(pb.DeleteRangeResponse)
+        check_values((kv.value for kv in deleted.prev_kvs), 8000, 55_000)
+
+
+def test_a_write_whose_response_cannot_continue_is_not_refused():
+    with Cluster() as (node,):
+        fill(node, 1000, 55_000)
+        others, _ = stall(node, 256)
+        client, (stream,) = stall(node, request=framed(pb.DeleteRangeRequest(**ALL, prev_kv=True)), path=DELETE)
+        delete_and_compact(node)
+        equal(resume(client, stream).reset, INTERNAL_ERROR)  # gRPC would repeat it after REFUSED_STREAM
+        others.close()
+
+
+def test_one_user_leaves_readers_for_others():
+    with Cluster(settings={"auth.allow_plaintext": True}) as (node,):
+        fill(node, 600, 55_000)
+        node.etcdctl("user", "add", "root:secret")
+        node.etcdctl("user", "grant-role", "root", "root")
+        node.etcdctl("auth", "enable")
+        greedy, modest = ({"token": node.auth.Authenticate(name="root", password="secret").token} for _ in range(2))
+        others, _ = stall(node, 256, fields=greedy)
+        client, (stream,) = stall(node, fields=modest)
+        node.use(authorization=basic("root", "secret"))
+        delete_and_compact(node)
+        equal(len(resume(client, stream).messages(pb.RangeResponse)[0].kvs), 600)
+        others.close()
+
+
 def test_a_read_of_the_newest_state_is_never_compacted():
     def compact():
         while not done.is_set():
@@ -276,3 +371,5 @@ def test_a_key_that_is_too_long_is_absent_from_a_large_response():
         fill(node, 40, 1_000_000)
         reads = [{"request_range": ALL}, {"request_range": {"key": b"x" * 5000}}]
         equal([one.response_range.count for one in node.kv.Txn(success=reads).responses], [40, 0])
+        for option in "keys_only", "count_only":
+            equal(node.kv.Range(key=b"x" * 5000, **{option: True}).count, 0)

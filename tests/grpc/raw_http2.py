@@ -133,9 +133,9 @@ class Client:
             self.send(frame(DATA, END_STREAM, stream))
         return stream
 
-    def start_many(self, count, path, body, end=True):
+    def start_many(self, count, path, body, fields=None, end=True):
         """Starts calls with a small body in one write, and returns their stream ids."""
-        streams, block = list(itertools.islice(self.ids, count)), header_block(path)
+        streams, block = list(itertools.islice(self.ids, count)), header_block(path, fields)
         self.send(b"".join(frame(HEADERS, END_HEADERS, stream, block) +
                            frame(DATA, END_STREAM if end else 0, stream, body) for stream in streams))
         return streams

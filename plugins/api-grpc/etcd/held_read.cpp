@@ -1,6 +1,7 @@
 #include "etcd/held_read.hpp"
 
 #include <algorithm>
+#include <string>
 #include <utility>
 
 namespace kvstore::grpc::etcd {
@@ -24,13 +25,19 @@ void HeldRead::adopt(Reader* reader) {
 
 void HeldRead::release() {
   read_.close_reader();
-  if (std::exchange(has_slot_, false)) ++call_.context().reader_slots;
+  if (std::exchange(has_slot_, false)) --call_.context().held_readers;
+  share_.reset();
 }
 
 bool HeldRead::take_slot() {
   if (has_slot_) return true;
-  has_slot_ = --call_.context().reader_slots >= 0;
-  if (!has_slot_) ++call_.context().reader_slots;
+  Context& context = call_.context();
+  const std::string name = call_.metadata().credential + call_.metadata().principal;
+  const uint64_t user = name.empty() ? 0 : std::hash<std::string>()(name);
+  const uint64_t used = ++context.held_readers;
+  has_slot_ =
+      used <= context.held_readers_max && context.held_reader_shares.admit(user, 1, used, &share_);
+  if (!has_slot_) --context.held_readers;
   return has_slot_;
 }
 

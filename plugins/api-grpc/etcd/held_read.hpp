@@ -7,8 +7,8 @@
 
 namespace kvstore::grpc::etcd {
 
-// Only a limited number of responses keep their reader.  Each step of a further one opens a new
-// reader, so slow clients leave readers for the others.
+// Only a limited number of responses keep their reader, with a share for each credential.  Each
+// step of a further one opens a new reader, so slow clients leave readers for the others.
 class HeldRead {
  public:
   HeldRead(Call& call, const kvs_read_options& options, ReadCost cost)
@@ -28,6 +28,7 @@ class HeldRead {
   Call& call_;
   api::LongRead read_;
   bool has_slot_ = false;
+  sdk::FairShare::Claim share_;
 };
 
 // Waits until the next piece can be sent.  Calls `release` if the client pauses for long.  Unlike

@@ -81,13 +81,24 @@ Task<> range_by_default(Call& call, const pb::RangeRequest& request, pb::RangeRe
   co_await range(call, request, response, late);
 }
 
-Task<> serve_txn(Call& call) {
-  pb::TxnRequest request;
+template <typename Request, typename Response>
+using Handler = Task<> (*)(Call&, const Request&, Response*, LateValues*);
+
+template <typename Request, typename Response>
+Task<> serve(Call& call, Handler<Request, Response> handler) {
+  Request request;
   co_await call.receive_one(&request);
-  pb::TxnResponse response;
+  Response response;
   LateValues late(call);
-  co_await txn(call, request, &response, &late);
+  co_await handler(call, request, &response, &late);
   co_await late.send(&response);
+}
+
+template <typename Request, typename Response>
+Method with_late_values(const char* path, Handler<Request, Response> handler) {
+  return {.path = path, .protocol = kProtocol, .handler = [handler](Call& call) {
+            return serve(call, handler);
+          }};
 }
 
 }  // namespace
@@ -110,7 +121,7 @@ Task<> range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* res
   return range_with(call, requested_options(request), request, response, late);
 }
 
-Task<> put(Call& call, const pb::PutRequest& request, pb::PutResponse* response) {
+Task<> put(Call& call, const pb::PutRequest& request, pb::PutResponse* response, LateValues* late) {
   validate(request);
   check_size(call, request);
   if (request.lease() < 0) throw etcd_error(Code::kNotFound, "requested lease not found");
@@ -121,7 +132,7 @@ Task<> put(Call& call, const pb::PutRequest& request, pb::PutResponse* response)
     large.attach(&op);
   }
   const kvs_txn txn = make_txn({}, {&op, 1}, {});
-  ReturnedItems items(call);
+  ReturnedItems items(call, late);
   uint64_t revision = 0;
   const auto take = [&](const kvs_result& result) {
     revision = result.revision;
@@ -134,12 +145,13 @@ Task<> put(Call& call, const pb::PutRequest& request, pb::PutResponse* response)
 
 // A range that exceeds the limits of one transaction is deleted in steps.
 Task<> delete_range(Call& call, const pb::DeleteRangeRequest& request,
-                    pb::DeleteRangeResponse* response) {
+                    pb::DeleteRangeResponse* response, LateValues* late) {
   validate(request);
   check_size(call, request);
   api::RangeDelete steps(to_op(request));
+  if (late != nullptr) late->expect_steps();
   for (bool has_more = true; has_more;) {
-    ReturnedItems items(call);
+    ReturnedItems items(call, late);
     uint64_t revision = 0;
     const auto take = [&](const kvs_result& result) {
       revision = result.revision;
@@ -162,9 +174,9 @@ Task<> delete_range(Call& call, const pb::DeleteRangeRequest& request,
 void add_kv_service(Router* router) {
   router->add({.path = "/etcdserverpb.KV/Range", .protocol = kProtocol, .handler = serve_range});
   router->add(kProtocol, "/etcdserverpb.KV/RangeStream", range_stream);
-  router->add(kProtocol, "/etcdserverpb.KV/Put", put);
-  router->add(kProtocol, "/etcdserverpb.KV/DeleteRange", delete_range);
-  router->add({.path = "/etcdserverpb.KV/Txn", .protocol = kProtocol, .handler = serve_txn});
+  router->add(with_late_values("/etcdserverpb.KV/Put", put));
+  router->add(with_late_values("/etcdserverpb.KV/DeleteRange", delete_range));
+  router->add(with_late_values("/etcdserverpb.KV/Txn", txn));
   router->add(kProtocol, "/etcdserverpb.KV/Compact", compact);
 }
 

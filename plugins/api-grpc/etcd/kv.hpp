@@ -13,9 +13,10 @@ class LateValues;
 // Ignores the option default_consistency.
 Task<> range(Call& call, const pb::RangeRequest& request, pb::RangeResponse* response,
              LateValues* late = nullptr);
-Task<> put(Call& call, const pb::PutRequest& request, pb::PutResponse* response);
+Task<> put(Call& call, const pb::PutRequest& request, pb::PutResponse* response,
+           LateValues* late = nullptr);
 Task<> delete_range(Call& call, const pb::DeleteRangeRequest& request,
-                    pb::DeleteRangeResponse* response);
+                    pb::DeleteRangeResponse* response, LateValues* late = nullptr);
 Task<> txn(Call& call, const pb::TxnRequest& request, pb::TxnResponse* response,
            LateValues* late = nullptr);
 

@@ -1,6 +1,7 @@
 #include "etcd/late_reads.hpp"
 
 #include <algorithm>
+#include <utility>
 
 #include "etcd/range.hpp"
 
@@ -43,17 +44,17 @@ void LateReads::version_after(const pb::PutRequest& put, mvccpb::KeyValue* out) 
 }
 
 void LateReads::read(const pb::RangeRequest& request, pb::RangeResponse* response) const {
-  const kvs_op op = to_op(request);
+  kvs_op op = to_op(request);
+  if (request.count_only()) op.flags = KVS_OP_KEYS_ONLY;
+  const uint64_t limit = std::exchange(op.limit, 0), revision = before_.revision();
   uint64_t count = 0;
   const auto take = [&](const kvs_item& item) {
     if (puts_.contains(sdk::view(item.key)) || is_deleted(sdk::view(item.key))) return;
     ++count;
-    if (request.count_only() || (op.limit != 0 && count > op.limit)) return;
-    call_.reserve_memory(key_value_bytes(item));
-    to_key_value(item, response->add_kvs());
+    if (request.count_only() || (limit != 0 && count > limit)) return;
+    add_item(call_, op, item, revision, late_, response);
   };
-  scan_all(call_, before_, op.range, request.count_only() ? uint32_t{KVS_OP_KEYS_ONLY} : op.flags,
-           0, std::ref(take));
+  scan_selected(call_, before_, op, late_, std::ref(take));
   for (const auto& [key, put] : puts_) {
     if (!covers_key(request, key)) continue;
     ++count;
@@ -64,6 +65,7 @@ void LateReads::read(const pb::RangeRequest& request, pb::RangeResponse* respons
   std::sort(items.pointer_begin(), items.pointer_end(), [&](const auto* a, const auto* b) {
     return (op.flags & KVS_OP_REVERSE) != 0 ? a->key() > b->key() : a->key() < b->key();
   });
+  arrange(call_, request, response, &before_, late_);
 }
 
 }  // namespace kvstore::grpc::etcd

@@ -8,6 +8,7 @@
 
 #include <etcd/kv.pb.h>
 
+#include "etcd/late_values.hpp"
 #include "etcd/protocol.hpp"
 
 namespace kvstore::grpc::etcd {
@@ -16,11 +17,12 @@ namespace kvstore::grpc::etcd {
 class LateReads {
  public:
   // `before` is at the store's revision before the transaction.
-  LateReads(Call& call, const Reader& before) : call_(call), before_(before) {}
+  LateReads(Call& call, const Reader& before, LateValues* late)
+      : call_(call), before_(before), late_(late) {}
 
   void add(const pb::PutRequest& put) { puts_[put.key()] = &put; }
   void add(const pb::DeleteRangeRequest& deletion);
-  // Returns the same as the engine's operation would, so arrange() must follow.
+  // Fills everything but the header.
   void read(const pb::RangeRequest& request, pb::RangeResponse* response) const;
 
  private:
@@ -29,6 +31,7 @@ class LateReads {
 
   Call& call_;
   const Reader& before_;
+  LateValues* const late_;  // may be null
   std::map<std::string_view, const pb::PutRequest*> puts_;
   std::vector<const pb::DeleteRangeRequest*> deletions_;
 };

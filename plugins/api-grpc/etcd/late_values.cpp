@@ -28,17 +28,20 @@ bool LateValues::has_room(uint64_t bytes) const {
          (own <= limit / 16 && call_.context().memory_bytes + bytes <= limit / 4);
 }
 
-std::string LateValues::add(const kvs_item& item, uint64_t revision) {
+void LateValues::defer(mvccpb::KeyValue* item, uint64_t value_bytes, uint64_t revision) {
   if (marker_.empty()) {
     std::random_device random;
     while (marker_.size() < kMarkerBytes) marker_.push_back(static_cast<char>(random()));
   }
+  if (has_steps_ && !reads_.empty() &&
+      static_cast<uint64_t>(item->mod_revision()) <= reads_.begin()->first)
+    revision = reads_.begin()->first;
   std::string placeholder = marker_ + std::to_string(values_.size());
   placeholder.resize(kPlaceholderBytes);
-  call_.reserve_memory(kLateValueBytes + item.key.len);
-  values_[encoded(placeholder)] = {std::string(sdk::view(item.key)), revision, item.value_bytes};
+  call_.reserve_memory(kLateValueBytes + item->key().size());
+  values_[encoded(placeholder)] = {item->key(), revision, value_bytes};
   reads_.try_emplace(revision, call_, read_options(KVS_READ_STALE, revision), ReadCost::kScan);
-  return placeholder;
+  item->set_value(std::move(placeholder));
 }
 
 void LateValues::keep(Reader* reader) {
@@ -70,7 +73,7 @@ const LateValues::Value& LateValues::value_at(size_t placeholder) const {
 // A limit may have removed some of the placeholders from the response.
 void LateValues::encode(Message* response) {
   text_ = format_.encode(*response, [this](std::string_view field) -> uint64_t {
-    return field.starts_with(marker_) ? values_.at(encoded(field)).bytes : field.size();
+    return is_deferred(field) ? values_.at(encoded(field)).bytes : field.size();
   });
   // Clear() would keep the memory.
   response->GetReflection()->Swap(response, std::unique_ptr<Message>(response->New()).get());
@@ -97,7 +100,13 @@ Task<> LateValues::send_pieces(Message* response) {
   const auto release = [this] {
     for (auto& [revision, read] : reads_) read.release();
   };
-  co_await run_blocking(call_, prepare);
+  try {
+    co_await run_blocking(call_, prepare);
+  } catch (const Status& status) {
+    // RESOURCE_EXHAUSTED would say that nothing was written.
+    if (!call_.may_have_written()) throw;
+    throw Status(Code::kUnavailable, "the write has taken effect, but " + status.message);
+  }
   // From here on the client sets the pace, so the memory counts for its connection.
   call_.release_memory();
   call_.check_room(held_bytes_);
@@ -111,9 +120,10 @@ Task<> LateValues::send_pieces(Message* response) {
       HeldRead& read = reads_.at(value_at(position_.placeholder).revision);
       try {
         co_await read.step(read_piece);
-      } catch (const EngineError& error) {
+      } catch (EngineError& error) {
+        error.may_have_committed = call_.may_have_written();
         // The client may not have named this revision, and must repeat the read.
-        if (error.status != KVS_E_COMPACTED) throw;
+        if (error.may_have_committed || error.status != KVS_E_COMPACTED) throw;
         throw Status(Code::kUnavailable, "the values were compacted before they could be sent");
       }
     }

@@ -7,6 +7,8 @@
 #include <string>
 #include <string_view>
 
+#include <etcd/kv.pb.h>
+
 #include "etcd/held_read.hpp"
 #include "rpc/range_format.hpp"
 
@@ -20,13 +22,21 @@ class LateValues {
   LateValues(const LateValues&) = delete;
   ~LateValues() { call_.charge_piece(0); }
 
+  // For items that come from a series of revisions.  The reader of the first then serves all that
+  // have not changed since.
+  void expect_steps() { has_steps_ = true; }
+
   // ---- [work pool]
 
   // Returns true if the response should hold this many further bytes itself.
   bool has_room(uint64_t bytes) const;
-  // Returns the placeholder for the value of an item that was read at `revision`.
-  std::string add(const kvs_item& item, uint64_t revision);
-  // Takes over the reader if add() was called for it, so that no compaction removes the values.
+  // Gives a placeholder to an item that was read at `revision`, without its value of this size.
+  void defer(mvccpb::KeyValue* item, uint64_t value_bytes, uint64_t revision);
+  // Returns true if the value of an item is a placeholder.
+  bool is_deferred(std::string_view field) const {
+    return !marker_.empty() && field.starts_with(marker_);
+  }
+  // Takes over the reader if defer() needs it, so that no compaction removes the values.
   // A response keeps only a few readers.
   void keep(Reader* reader);
 
@@ -55,6 +65,7 @@ class LateValues {
 
   Call& call_;
   const RangeFormat& format_;
+  bool has_steps_ = false;
   std::string marker_;  // begins each placeholder; secret, so that no stored value imitates one
   std::map<std::string, Value, std::less<>> values_;  // by the encoded placeholder
   std::map<uint64_t, HeldRead> reads_;                // by revision

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "etcd/kv.hpp"
+#include "etcd/late_values.hpp"
 #include "etcd/leader_guard.hpp"
 #include "etcd/range.hpp"
 #include "etcd/validate.hpp"
@@ -61,9 +62,12 @@ Task<> range_stream(Call& call, const pb::RangeRequest& request) {
   pb::RangeStreamResponse response;
   RequestGuard guard(call);
   if (!is_plain_scan(request)) {
-    Task<> whole = guard.await(handle_range(call, request, response.mutable_range_response()));
+    LateValues late(call);
+    Task<> whole =
+        guard.await(handle_range(call, request, response.mutable_range_response(), &late));
     co_await whole;
-    co_return call.send(response);
+    co_await late.send(&response);
+    co_return;
   }
   const kvs_read_options options = read_options_for(call, request);
   if (options.consistency == KVS_READ_STALE) co_await catch_up(call);

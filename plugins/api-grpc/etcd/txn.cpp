@@ -165,8 +165,8 @@ Task<> run_reading_txn(Call& call, uint32_t consistency, const pb::TxnRequest& r
 class WritingTxn {
  public:
   // With `reads_late`, ranges and previous values are read from the history afterwards.
-  WritingTxn(Call& call, const pb::TxnRequest& request, bool reads_late)
-      : call_(call), request_(request), reads_late_(reads_late) {}
+  WritingTxn(Call& call, const pb::TxnRequest& request, LateValues* late, bool reads_late)
+      : call_(call), request_(request), late_(late), reads_late_(reads_late) {}
 
   Task<> run(const std::vector<const pb::RequestOp*>& ops, pb::TxnResponse* response) {
     const pb::RequestOp& write = **std::ranges::find_if_not(ops, &pb::RequestOp::has_request_range);
@@ -228,7 +228,7 @@ class WritingTxn {
       linearizable.set_serializable(false);
       pb::RangeResponse* out = &history_[&op];
       try {
-        co_await range(call_, linearizable, out);
+        co_await range(call_, linearizable, out, late_);
       } catch (const EngineError& error) {
         if (error.status != KVS_E_COMPACTED && error.code != "future_revision") throw;
         add_failure(op, translate(error));
@@ -237,8 +237,8 @@ class WritingTxn {
   }
 
   Task<> read_late(uint64_t before) {
-    const auto fill = [this](const Reader& reader) {
-      LateReads reads(call_, reader);
+    const auto fill = [this](Reader& reader) {
+      LateReads reads(call_, reader, late_);
       for (const auto& [op, out] : steps_) {
         call_.check_active();
         if (op->has_request_put()) {
@@ -249,6 +249,7 @@ class WritingTxn {
           reads.read(op->request_range(), out->mutable_response_range());
         }
       }
+      if (late_ != nullptr) late_->keep(&reader);
     };
     co_await read_after_write(call_, before, fill, ReadCost::kScan);
   }
@@ -330,12 +331,12 @@ class WritingTxn {
       if (reads_history(op)) {
         out->mutable_response_range()->Swap(&history_[&op]);
       } else if (!is_read_late(op)) {
-        take_result(*(*next)++, out);
+        take_result(op, *(*next)++, out);
       }
     }
   }
 
-  void take_result(const kvs_op_result& result, pb::ResponseOp* out) {
+  void take_result(const pb::RequestOp& op, const kvs_op_result& result, pb::ResponseOp* out) {
     const std::span items(result.items, result.item_count);
     if (result.kind == KVS_OP_PUT) {
       pb::PutResponse* put = out->mutable_response_put();
@@ -347,8 +348,12 @@ class WritingTxn {
     } else {
       pb::RangeResponse* found = out->mutable_response_range();
       found->set_count(static_cast<int64_t>(result.count));
-      const bool wants_values = (result.flags & KVS_OP_KEYS_ONLY) == 0;
-      for (const kvs_item& item : items) items_.copy(item, found->add_kvs(), wants_values);
+      using enum ReturnedItems::Value;
+      const bool sorts_values = op.request_range().sort_target() == pb::RangeRequest::VALUE;
+      const auto value = (result.flags & KVS_OP_KEYS_ONLY) != 0 ? kUnwanted
+                         : sorts_values                         ? kNeededNow
+                                                                : kMayBeLate;
+      for (const kvs_item& item : items) items_.copy(item, found->add_kvs(), value);
     }
   }
 
@@ -367,19 +372,21 @@ class WritingTxn {
       set_inner_header(revision, out->mutable_response_range());
       if (reads_history(*step.request)) return;
       count_range(call_);
-      arrange(step.request->request_range(), out->mutable_response_range());
+      if (!reads_late_)
+        arrange(call_, step.request->request_range(), out->mutable_response_range());
     }
   }
 
   Call& call_;
   const pb::TxnRequest& request_;
+  LateValues* const late_;  // may be null
   const bool reads_late_;
   std::string_view written_key_;  // of the first write
   std::map<const pb::RequestOp*, api::ValueWriter> uploads_;
   std::map<const pb::RequestOp*, pb::RangeResponse> history_;
   std::map<const pb::RequestOp*, Failure> failures_;
   std::list<Level> levels_;
-  ReturnedItems items_{call_};
+  ReturnedItems items_{call_, late_};
   std::vector<TxnStep> steps_;
 };
 
@@ -390,9 +397,10 @@ bool returns_items(const pb::RequestOp* op) {
 
 // A compaction can overtake a late read, so that is only the second choice.
 Task<> run_writing_txn(Call& call, const pb::TxnRequest& request,
-                       const std::vector<const pb::RequestOp*>& ops, pb::TxnResponse* response) {
+                       const std::vector<const pb::RequestOp*>& ops, pb::TxnResponse* response,
+                       LateValues* late) {
   try {
-    WritingTxn whole(call, request, /*reads_late=*/false);
+    WritingTxn whole(call, request, late, /*reads_late=*/false);
     co_await whole.run(ops, response);
     co_return;
   } catch (const EngineError& error) {
@@ -401,7 +409,7 @@ Task<> run_writing_txn(Call& call, const pb::TxnRequest& request,
       throw;
   }
   call.check_active();
-  WritingTxn writes(call, request, /*reads_late=*/true);
+  WritingTxn writes(call, request, late, /*reads_late=*/true);
   co_await writes.run(ops, response);
 }
 
@@ -426,7 +434,7 @@ Task<> txn(Call& call, const pb::TxnRequest& request, pb::TxnResponse* response,
     co_await run_reading_txn(call, consistency, request, response, late);
   } else {
     check_size(call, request);
-    co_await run_writing_txn(call, request, ops, response);
+    co_await run_writing_txn(call, request, ops, response, late);
   }
 }
 

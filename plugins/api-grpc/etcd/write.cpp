@@ -30,26 +30,34 @@ kvs_op to_op(const pb::DeleteRangeRequest& request) {
   return op;
 }
 
-void ReturnedItems::copy(const kvs_item& item, mvccpb::KeyValue* out, bool wants_value) {
-  const uint64_t omitted = wants_value ? item.value_bytes - item.value.len : 0;
-  call_.reserve_memory(key_value_bytes(item) + omitted);
+void ReturnedItems::copy(const kvs_item& item, mvccpb::KeyValue* out, Value value) {
+  call_.reserve_memory(key_value_bytes(item));
   to_key_value(item, out);
-  if (omitted != 0) incomplete_.push_back(out);
+  if (value != Value::kUnwanted && item.value.len != item.value_bytes)
+    incomplete_.push_back({out, item.value_bytes, late_ != nullptr && value == Value::kMayBeLate});
+}
+
+void ReturnedItems::fill(const Reader& reader, const Incomplete& one) {
+  if (one.may_be_late && !late_->has_room(one.value_bytes))
+    return late_->defer(one.item, one.value_bytes, reader.revision());
+  call_.reserve_memory(one.value_bytes);
+  one.item->set_value(reader.value(one.item->key()));
 }
 
 Task<> ReturnedItems::complete(uint64_t before) {
   // An item is either from before the transaction or was written by it.
   for (uint64_t revision = before; revision <= before + 1; ++revision) {
-    const auto is_due = [&](const mvccpb::KeyValue* item) {
-      return std::max(before, static_cast<uint64_t>(item->mod_revision())) == revision;
+    const auto is_due = [&](const Incomplete& one) {
+      return std::max(before, static_cast<uint64_t>(one.item->mod_revision())) == revision;
     };
-    const auto fill = [&](const Reader& reader) {
-      for (mvccpb::KeyValue* item : incomplete_) {
-        if (is_due(item)) item->set_value(reader.value(item->key()));
+    const auto fill_due = [&](Reader& reader) {
+      for (const Incomplete& one : incomplete_) {
+        if (is_due(one)) fill(reader, one);
       }
+      if (late_ != nullptr) late_->keep(&reader);
     };
     if (std::ranges::none_of(incomplete_, is_due)) continue;
-    co_await read_after_write(call_, revision, fill, ReadCost::kSmall);
+    co_await read_after_write(call_, revision, fill_due, ReadCost::kSmall);
   }
 }
 

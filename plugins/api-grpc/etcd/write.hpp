@@ -5,6 +5,7 @@
 
 #include <etcd/kv.pb.h>
 
+#include "etcd/late_values.hpp"
 #include "etcd/protocol.hpp"
 
 namespace kvstore::grpc::etcd {
@@ -22,18 +23,30 @@ Task<> read_after_write(Call& call, uint64_t revision, api::OnReader fn, ReadCos
 // Copies the items of a transaction's result, and reads the values that the result omits.
 class ReturnedItems {
  public:
-  explicit ReturnedItems(Call& call) : call_(call) {}
+  enum class Value : uint8_t { kUnwanted, kMayBeLate, kNeededNow };
+
+  // `late` may be null.
+  ReturnedItems(Call& call, LateValues* late) : call_(call), late_(late) {}
 
   // [any-thread] `out` must stay valid until complete() returns.
-  void copy(const kvs_item& item, mvccpb::KeyValue* out, bool wants_value = true);
+  void copy(const kvs_item& item, mvccpb::KeyValue* out, Value value = Value::kMayBeLate);
   bool is_complete() const { return incomplete_.empty(); }
   // `before` is the store's revision before the transaction.  An error says that the write may have
   // taken effect.
   Task<> complete(uint64_t before);
 
  private:
+  struct Incomplete {
+    mvccpb::KeyValue* item;
+    uint64_t value_bytes;
+    bool may_be_late;
+  };
+
+  void fill(const Reader& reader, const Incomplete& one);
+
   Call& call_;
-  std::vector<mvccpb::KeyValue*> incomplete_;
+  LateValues* const late_;
+  std::vector<Incomplete> incomplete_;
 };
 
 }  // namespace kvstore::grpc::etcd

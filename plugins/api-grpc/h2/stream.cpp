@@ -332,11 +332,14 @@ void Http2Stream::end_output() {
 }
 
 void Http2Stream::finish(const Status& status) {
+  const bool may_have_written = call_ != nullptr && call_->may_have_written();
   call_.reset();
   if (awaits_piece_) {
     // Clients would report the truncated message instead of the status.  They map these codes to
     // DEADLINE_EXCEEDED or CANCELLED, and to UNAVAILABLE.  A repeated read shows the cause.
-    reset(status.code == Code::kDeadlineExceeded ? NGHTTP2_CANCEL : NGHTTP2_REFUSED_STREAM);
+    const auto code =
+        status.code == Code::kDeadlineExceeded ? NGHTTP2_CANCEL : NGHTTP2_REFUSED_STREAM;
+    reset(may_have_written ? NGHTTP2_INTERNAL_ERROR : code);  // clients retry after the others
     return shared_.wake();
   }
   phase_ = Phase::kFinished;

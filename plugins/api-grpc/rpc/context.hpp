@@ -8,6 +8,8 @@
 #include <string>
 #include <vector>
 
+#include <kvstore/sdk/fair_share.hpp>
+
 #include "api/context.hpp"
 #include "api/keyspace_cache.hpp"
 #include "net/memory_charge.hpp"
@@ -74,8 +76,10 @@ class Context : public api::Context {
   RequestMetrics* const metrics;
   EtcdMetrics* etcd_metrics = nullptr;             // null: off
   const EtcdHealthMetrics* etcd_health = nullptr;  // likewise
-  // The number of further responses that may keep their reader while they wait for the client.
-  std::atomic<int64_t> reader_slots{static_cast<int64_t>(engine.limits().readers_max / 16)};
+  // The responses that keep their reader while they wait for the client.
+  const uint64_t held_readers_max = engine.limits().readers_max / 16;
+  std::atomic<uint64_t> held_readers{0};
+  sdk::FairShare held_reader_shares{held_readers_max};
   api::KeyspaceCache<KeyspaceState> states{keyspaces};
   std::deque<NodeInfo> nodes;  // each belongs to one event loop
 };

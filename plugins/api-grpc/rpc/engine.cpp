@@ -100,8 +100,7 @@ std::string scan_step(const Call& call, const Reader& reader, const kvs_range& r
   };
   // When room is short, a value may not be wanted.  Reading it would still count for a rate limit.
   bool wants_value = is_key && wants_values;
-  if (wants_value && has_room && !has_room(kScanStepBytes) &&
-      range.key.len <= call.context().engine.limits().key_bytes_max) {  // or a scan would fail
+  if (wants_value && has_room && !has_room(kScanStepBytes)) {
     reader.scan(range, KVS_OP_KEYS_ONLY, 1, kScanStepBytes, [&](const kvs_item& item) {
       wants_value = has_room(item.value_bytes);
       if (!wants_value) on_item(item);
