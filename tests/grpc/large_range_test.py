@@ -309,6 +309,14 @@ def test_a_response_that_cannot_continue_is_no_success():
         others.close()
 
 
+def test_previous_values_of_many_keys():
+    with Cluster() as (node,):
+        for first in range(0, 30_000, 100):
+            node.kv.Txn(success=[{"request_put": {"key": b"k/%05d" % i, "value": bytes(500)}} for i in range(first, first + 100)])
+        deleted = node.kv.DeleteRange(**ALL, prev_kv=True).prev_kvs
+        assert [(kv.key, kv.value) for kv in deleted] == [(b"k/%05d" % i, bytes(500)) for i in range(30_000)]
+
+
 def test_previous_values_survive_a_compaction():
     with Cluster() as (node,):
         fill(node, 8000, 55_000)  # more steps than a response keeps readers

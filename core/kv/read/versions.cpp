@@ -109,14 +109,21 @@ Status VersionFinder::search(Bytes key, const Start& start, uint64_t at, Visit v
 }
 
 Status VersionFinder::find_deleted(Bytes key, uint64_t at, Visit visit, SearchPath* path) {
+  const std::string first = deletion_key(key, at + 1);
   if (deletions_ == nullptr) {
+    // The previous values of a large deletion are read one by one.  Each seek could step over all
+    // its records, if the store has written them after the view was opened.
+    Result<uint32_t> next = Status(Code::kNotFound);
+    Status read =
+        view_.get(kTableDeletions, first, [&](Bytes bytes) { next = decode_deletion(bytes); });
+    if (read.ok()) return next ? follow(key, {at + 1, *next}, at, visit, path) : next.status();
+    if (read.code() != Code::kNotFound) return read;
     ScanOptions options;
     options.table = kTableDeletions;
     auto cursor = view_.cursor(options);
     if (!cursor) return cursor.status();
     deletions_ = std::move(*cursor);
   }
-  const std::string first = deletion_key(key, at + 1);
   if (Status s = deletions_->seek(first); !s.ok()) return s;
   Result<bool> moved = deletions_->next();
   if (!moved) return moved.status();
