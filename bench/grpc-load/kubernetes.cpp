@@ -41,6 +41,12 @@ std::string Kubernetes::Type::key(uint64_t id) const {
          std::to_string(id * 0x9e3779b97f4a7c15U);
 }
 
+uint64_t Kubernetes::Type::checksum() const {
+  uint64_t sum = 0;
+  for (const Object& object : idle) sum += object.mod_revision;
+  return sum;
+}
+
 Kubernetes::Kubernetes(const Options& options, EventLoop* loop, uint16_t first_port)
     : options_(options),
       events_per_lease_(static_cast<uint64_t>(
@@ -79,7 +85,7 @@ void Kubernetes::prepare() {
   loop_.run_until([this] { return calls_in_flight() == 0; });
   next_compacted_revision_ = revision_;
   for (Type* type : cached_) {
-    for (TypeClient& client : type->clients) client.watch(revision_);
+    for (TypeClient& client : type->clients) client.watch({revision_, type->checksum()});
   }
 }
 
@@ -120,6 +126,9 @@ Results Kubernetes::measure(const std::function<void(uint64_t)>& kill_leader) {
       [this] { return results_.errors != 0 || (Clock::now() >= end_ && calls_in_flight() == 0); });
   results_.seconds = std::chrono::duration<double>(Clock::now() - started_).count();
   results_.cpu_seconds = static_cast<double>(std::clock() - cpu_started) / CLOCKS_PER_SEC;
+  for (Type* type : cached_) {
+    if (results_.errors == 0) check_objects(*type);
+  }
   return std::move(results_);
 }
 
@@ -155,7 +164,7 @@ void Kubernetes::start_periodic_work() {
   const auto sample_pause = [] { return kLagSampleSeconds; };
   for (Type* type : cached_) {
     for (TypeClient& client : type->clients)
-      every(300, 450, [&client](auto) { client.list([](uint64_t) {}); });
+      every(300, 450, [&client](auto) { client.check_cache(); });
     repeat(started_, sample_pause, [this, type](auto) { measure_lag(*type); });
   }
 }
@@ -196,15 +205,19 @@ void Kubernetes::write(Type& type, Object object, bool deletes, Clock::time_poin
                         ? delete_request(key, object.mod_revision)
                         : update_request(key, object.mod_revision, values_.next(type.value_bytes));
   any_client(type).call(std::move(request), [=, this, &type](const Response& response) {
-    if (!response.error.empty()) return type.idle.push_back(object);
+    if (!response.error.empty()) return type.idle.push_back({object.id, object.mod_revision, true});
     if (!response.succeeded) {
       // Only a write that failed in the failover can have changed the object.
-      if (Clock::now() < killed_) return results_.count_error(key + ": " + describe(response));
+      if (!object.may_have(response.mod_revision))
+        return results_.count_error(key + ": " + describe(response));
       ++results_.retries;
-      return write(type, {object.id, response.mod_revision}, deletes, due);
+      return write(type, {object.id, response.mod_revision, true}, deletes, due);
     }
     if (!deletes) type.idle.push_back({object.id, response.revision});
-    if (!deletes || object.mod_revision != 0) type.unseen[response.revision] = Clock::now();
+    if (!deletes || object.mod_revision != 0) {
+      type.unseen[response.revision] = Clock::now();
+      type.newest_event = std::max(type.newest_event, response.revision);
+    }
     count_write(response, deletes ? 0 : type.value_bytes, due);
   });
 }
@@ -253,6 +266,32 @@ void Kubernetes::measure_lag(Type& type) {
       results_.lag_ms = std::max(results_.lag_ms, milliseconds_since(since));
   }
   type.unseen.erase(type.unseen.begin(), type.unseen.upper_bound(seen_by_all));
+}
+
+// The store must have the last acknowledged write of each object, and so must the caches.
+void Kubernetes::check_objects(Type& type) {
+  for (Object& object : type.idle) {
+    if (!object.is_in_doubt) continue;
+    any_client(type).call(get_request(type.key(object.id)), [&object](const Response& now) {
+      if (object.may_have(now.mod_revision)) object.mod_revision = now.mod_revision;
+    });
+  }
+  loop_.run_until([this] { return calls_in_flight() == 0; });
+  any_client(type).list(0, [&](TypeClient::Summary listed) {
+    if (listed.revision != 0 && listed.checksum != type.checksum())
+      results_.count_error(type.prefix + ": the objects differ from the acknowledged writes");
+  });
+  const auto is_current = [&](const TypeClient& client) {
+    return client.revision() >= type.newest_event;
+  };
+  const Clock::time_point due = Clock::now() + kFailover;
+  loop_.run_until(
+      [&] { return std::ranges::all_of(type.clients, is_current) || Clock::now() >= due; });
+  for (TypeClient& client : type.clients) {
+    if (!is_current(client)) results_.count_error(type.prefix + ": a watch lacks the last event");
+    client.check_cache();
+  }
+  loop_.run_until([this] { return calls_in_flight() == 0; });
 }
 
 uint64_t Kubernetes::calls_in_flight() const {

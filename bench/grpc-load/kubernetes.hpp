@@ -33,7 +33,13 @@ class Kubernetes {
  private:
   struct Object {
     uint64_t id;
-    uint64_t mod_revision;  // 0: it does not exist
+    uint64_t mod_revision;     // 0: it does not exist
+    bool is_in_doubt = false;  // its last write failed, but may have taken effect
+
+    // Returns true if such a write explains this mod_revision.
+    bool may_have(uint64_t found) const {
+      return is_in_doubt && (found == 0 || found >= mod_revision);
+    }
   };
   struct Type {
     std::string prefix;
@@ -43,8 +49,10 @@ class Kubernetes {
     std::vector<Object> idle{};        // the objects without a write in flight
     // When the writes that some cache still lacks were acknowledged, by revision.
     std::map<uint64_t, Clock::time_point> unseen{};
+    uint64_t newest_event = 0;  // its revision
 
     std::string key(uint64_t id) const;
+    uint64_t checksum() const;  // of the idle objects
   };
   using Action = std::function<void(Clock::time_point due)>;
 
@@ -61,6 +69,7 @@ class Kubernetes {
   void count_write(const Response& response, uint64_t value_bytes, Clock::time_point due);
   void compact();
   void measure_lag(Type& type);
+  void check_objects(Type& type);
 
   TypeClient& any_client(Type& type) { return type.clients[random_() % type.clients.size()]; }
   uint64_t calls_in_flight() const;

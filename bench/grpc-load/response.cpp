@@ -103,7 +103,11 @@ bool ResponseParser::handle_field(uint64_t field, uint64_t value) {
     case path(kRange, {2}):   // kvs
     case path(kWatch, {11}):  // events
       ++response_.items;
+      is_in_deletion_ = false;
       return true;
+    case path(kWatch, {11, 1}):  // events.type
+      is_in_deletion_ = value != 0;
+      break;
     case path(kPut, {1, 3}):
     case path(kRange, {1, 3}):
     case path(kTxn, {1, 3}):
@@ -114,6 +118,10 @@ bool ResponseParser::handle_field(uint64_t field, uint64_t value) {
     case path(kTxn, {3, 1, 2, 3}):
     case path(kWatch, {11, 2, 3}):
       response_.mod_revision = value;
+      if (!is_in_deletion_) response_.checksum += value;
+      break;
+    case path(kWatch, {11, 3, 3}):
+      response_.checksum -= value;
       break;
     case path(kRange, {2, 5}):
     case path(kWatch, {11, 2, 5}):

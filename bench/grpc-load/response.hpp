@@ -20,6 +20,8 @@ struct Response {
   uint64_t items = 0;         // keys of a Range, or events of a Watch
   uint64_t mod_revision = 0;  // of the last item
   uint64_t value_bytes = 0;   // of all items, including prev_kv
+  // The sum of mod_revision over the keys of a Range, or what the events add to such a sum.
+  uint64_t checksum = 0;
   uint64_t count = 0;
   bool more = false;
   bool succeeded = false;
@@ -52,6 +54,7 @@ class ResponseParser {
   uint64_t position_ = 0;
   uint64_t skip_bytes_ = 0;
   bool is_in_key_ = false;
+  bool is_in_deletion_ = false;
   uint64_t tag_ = 0;     // 0 between fields
   uint64_t number_ = 0;  // the incomplete prefix or varint
   unsigned shift_ = 0;

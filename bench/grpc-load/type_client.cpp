@@ -10,6 +10,8 @@ namespace {
 constexpr uint64_t kListPageKeys = 10'000;
 constexpr std::chrono::milliseconds kProgressInterval{100};
 constexpr std::chrono::seconds kFreshCacheTimeout{3};
+// The default of kube-apiserver's --request-timeout.
+constexpr std::chrono::seconds kRequestTimeout{60};
 
 constexpr std::chrono::milliseconds kRetryPause{100};
 
@@ -36,31 +38,46 @@ void TypeClient::call(Request request, const Connection::Handler& on_response) {
   auto finish = [this, began = Clock::now(), on_response](const Response& response) {
     --calls_in_flight_;
     if (!response.error.empty()) on_error_(prefix_ + ": " + response.error, began);
+    if (Clock::now() > began + kRequestTimeout) on_error_(prefix_ + ": a call timed out", began);
     on_response(response);
   };
   connection().call(std::move(request), std::move(finish));
 }
 
-void TypeClient::list(const std::function<void(uint64_t)>& on_done) {
-  list_from(prefix_, 0, on_done);
+void TypeClient::list(uint64_t revision, const OnListed& on_done) {
+  list_from(prefix_, {revision}, [this, on_done, began = Clock::now()](Summary listed) {
+    if (Clock::now() > began + kRequestTimeout) on_error_(prefix_ + ": a list timed out", began);
+    on_done(listed);
+  });
 }
 
-void TypeClient::list_from(const std::string& first, uint64_t revision,
-                           const std::function<void(uint64_t)>& on_done) {
-  call(page_request(prefix_, first, kListPageKeys, revision), [=, this](const Response& page) {
-    if (!page.error.empty()) return on_done(0);
+void TypeClient::list_from(const std::string& first, Summary earlier, const OnListed& on_done) {
+  Request request = page_request(prefix_, first, kListPageKeys, earlier.revision);
+  call(std::move(request), [=, this](const Response& page) {
+    if (!page.error.empty()) return on_done({});
     if (page.items != std::min(page.count, kListPageKeys) || page.more != (page.items < page.count))
       on_error_(prefix_ + ": " + describe(page), Clock::now());
-    const uint64_t listed = revision != 0 ? revision : page.revision;
+    const Summary listed{earlier.revision != 0 ? earlier.revision : page.revision,
+                         earlier.checksum + page.checksum};
     page.more ? list_from(page.last_key + '\0', listed, on_done) : on_done(listed);
   });
 }
 
-void TypeClient::watch(uint64_t revision) {
+void TypeClient::check_cache() {
+  if (watch_ == 0) return;
+  list(cache_.revision, [this, cache = cache_](Summary listed) {
+    if (listed.revision != 0 && listed.checksum != cache.checksum)
+      on_error_(prefix_ + ": the events up to revision " + std::to_string(cache.revision) +
+                    " do not match its list",
+                Clock::time_point::max());
+  });
+}
+
+void TypeClient::watch(Summary cache) {
   stop_watch();
-  revision_ = revision;
+  cache_ = cache;
   watching_since_ = Clock::now();
-  watch_ = connection().call(watch_request(prefix_, revision + 1),
+  watch_ = connection().call(watch_request(prefix_, cache.revision + 1),
                              [this](const Response& response) { handle_watch_response(response); });
 }
 
@@ -69,13 +86,14 @@ void TypeClient::handle_watch_response(const Response& response) {
     on_error_(prefix_ + ": the watch ended: " + describe(response), Clock::now());
     if (!response.canceled) watch_ = 0;
     loop_.at(Clock::now() + kRetryPause,
-             [this, must_list = response.canceled] { must_list ? restart() : watch(revision_); });
+             [this, must_list = response.canceled] { must_list ? restart() : watch(cache_); });
   } else if (response.items != 0) {
-    if (response.mod_revision <= revision_)
-      on_error_(prefix_ + ": an event came too late: " + describe(response), Clock::now());
-    revision_ = response.mod_revision;
+    if (response.mod_revision <= cache_.revision)
+      on_error_(prefix_ + ": an event came too late: " + describe(response),
+                Clock::time_point::max());
+    cache_ = {response.mod_revision, cache_.checksum + response.checksum};
   } else if (!response.created) {
-    revision_ = std::max(revision_, response.revision);
+    cache_.revision = std::max(cache_.revision, response.revision);
   }
 }
 
@@ -86,8 +104,8 @@ void TypeClient::stop_watch() {
 
 void TypeClient::restart() {
   stop_watch();
-  list([this](uint64_t revision) {
-    if (revision != 0) return watch(revision);
+  list(0, [this](Summary listed) {
+    if (listed.revision != 0) return watch(listed);
     loop_.at(Clock::now() + kRetryPause, [this] { restart(); });
   });
 }
@@ -100,7 +118,7 @@ void TypeClient::await_fresh_cache() {
 
 void TypeClient::await_revision(uint64_t revision, Clock::time_point began) {
   // An API server that is filling its cache is not ready, and gets no requests.
-  if (revision_ >= revision || watch_ == 0) return;
+  if (cache_.revision >= revision || watch_ == 0) return;
   const Clock::time_point now = Clock::now();
   if (now >= began + kFreshCacheTimeout)
     return on_error_(prefix_ + ": a consistent list timed out", began);
