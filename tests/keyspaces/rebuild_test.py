@@ -5,7 +5,7 @@ Method: real servers lose their data directories.
 import shutil
 
 from harness import Cluster, equal, wait_for
-from spaces import add_host, await_agreement, client, create, ok, refusal, request
+from spaces import add_host, await_agreement, client, create, nodes_of, ok, refusal, request
 
 
 def wipe(node, peer):
@@ -33,6 +33,19 @@ def test_a_voter_is_rebuilt():
         client(first, "keyspace", "recover", "pair")
         for name in "default", "events", "pair":
             equal(ok(victim, "GET", f"/keyspaces/{name}/kv/k?raw"), name.encode())
+
+
+def test_the_target_of_a_move_is_rebuilt():
+    with Cluster(3) as cluster:
+        first, target = cluster[0], cluster[2]
+        create(first, "single", nodes=[first.name])
+        client(first, "--keyspace", "single", "put", "k", "v")
+        target.kill()
+        client(first, "keyspace", "move", "single", first.name, target.name)
+        wipe(target, first)
+        client(first, "member", "rebuild", target.name)
+        equal(nodes_of(first, "single"), [target.name])
+        equal(ok(target, "GET", "/keyspaces/single/kv/k?raw"), b"v")
 
 
 def test_a_pending_replacement_is_not_a_lost_quorum():

@@ -38,10 +38,11 @@ ordered_json summary(Bytes name, uint64_t group, const wire::ClusterId& cluster,
 }
 
 // Says how to replace the lost replica on this node.
-std::string replacement_advice(const Keyspace& keyspace, const std::string& node,
+std::string replacement_advice(const Keyspace& keyspace, const std::string& node, bool is_voter,
                                const Membership& members) {
   const std::string move = fmt::format("kvstore-client keyspace move {} {}", keyspace.name, node);
-  if (members.find_name(node) != nullptr && keyspace.staying() >= Keyspace::kReplicasToRebuildMin)
+  if (members.find_name(node) != nullptr &&
+      (!is_voter || keyspace.staying() >= Keyspace::kReplicasToRebuildMin))
     return fmt::format("run '{} {}'", move, node);
   const bool has_free_node = std::ranges::any_of(members.members(), [&](const MemberInfo& member) {
     return std::ranges::count(keyspace.replicas, member.name, &ReplicaInfo::node_name) == 0;
@@ -213,6 +214,8 @@ Placement::Findings Survey::findings(const Catalog& catalog, const Membership& m
       if (state == "voter") bytes = std::max(bytes, progress_of(replica.id)->copy_bytes);
       if (replica.leaving && (state == "voter" || state == "unreachable"))
         found.may_stay.insert(replica.id);
+      if (state == "lost" && blocks_move(keyspace, replica, members))
+        found.lost_non_voters.insert(replica.id);
     }
     for (const ReplicaInfo& replica : keyspace.replicas) {
       const auto room = found.room_bytes.find(replica.node);
@@ -350,7 +353,7 @@ std::string Survey::outage_of(const Keyspace& keyspace, const Membership& member
     } else if (state == "lost" && serves && !replica.leaving &&
                !is_repair_due(keyspace, replica, members)) {
       causes.push_back(fmt::format("the replica on {} is lost: {}", node,
-                                   replacement_advice(keyspace, node, members)));
+                                   replacement_advice(keyspace, node, !blocks, members)));
     }
   }
   if (serves && causes.empty()) return "";

@@ -59,6 +59,9 @@ class Survey {
                                   const Membership& members) const;
   nlohmann::ordered_json describe_default(const Context& ctx) const;
   nlohmann::ordered_json describe_all(const Context& ctx, const Catalog& catalog) const;
+  // Returns true if the keyspace has a leader, which waits for this new replica in vain.
+  bool blocks_move(const Keyspace& keyspace, const ReplicaInfo& replica,
+                   const Membership& members) const;
 
  private:
   struct Replica {
@@ -72,9 +75,6 @@ class Survey {
     std::set<std::string> voters = {};  // the names of their nodes
   };
 
-  // Returns true if the keyspace has a leader, which waits for this new replica in vain.
-  bool blocks_move(const Keyspace& keyspace, const ReplicaInfo& replica,
-                   const Membership& members) const;
   // A replica must leave before it is built again.  Returns true if the others are no majority.
   bool is_rebuild_blocked(const Keyspace& keyspace, const Membership& members) const;
   bool is_move_blocked(const Keyspace& keyspace, const Membership& members) const;

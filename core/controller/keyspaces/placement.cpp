@@ -365,7 +365,10 @@ Status Placement::move_replica(Keyspace* keyspace, const ReplicaInfo& old, const
             fmt::format("'{}' already has a replica of '{}'", to.name, keyspace->name)};
   }
   if (to.name != old.node_name && cancel_move(keyspace, old, to)) return Status();
-  if (has_replica_on(*keyspace, to.name) && keyspace->staying() < Keyspace::kReplicasToRebuildMin) {
+  // The group needs no majority without a replica that has never voted.
+  const bool is_spare = to.name == old.node_name && found_.lost_non_voters.contains(old.id);
+  if (has_replica_on(*keyspace, to.name) && !is_spare &&
+      keyspace->staying() < Keyspace::kReplicasToRebuildMin) {
     if (to.name != old.node_name) {
       return {Code::kConflict, fmt::format("the old replica of '{}' on '{}' is still leaving: wait "
                                            "for it, or choose another node",
