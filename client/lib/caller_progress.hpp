@@ -17,6 +17,7 @@ struct Caller::Progress {
   bool any_connected = false;              // in this round, to a server of the right cluster
   bool any_other_cluster = false;
   int hops = 0;
+  std::string refusing_node;        // the last one that did not host the keyspace
   std::vector<size_t> redirects;    // of the last attempt, as indexes of connections
   std::vector<size_t> nearest;      // the order for ReadFrom::kNearest; otherwise empty
   uint64_t revision = 0;            // the latest revision known before the first attempt

@@ -184,7 +184,18 @@ Caller::Step Caller::handle_error_response(const Call& call, const HttpResponse&
   progress.pause_max = pause_max_after(call, *progress.last_error);
   // The leader's own address may be unreachable, so the search stays among the listed ones.
   if (progress.seeks_leader && progress.keeps_connection) return Step::kNextServer;
-  if (failure.redirects.empty() || progress.hops >= kLeaderHopsMax) return Step::kNextServer;
+  if (progress.hops >= kLeaderHopsMax) return Step::kNextServer;
+  // gRPC names no addresses of hosts.  A load balancer leads to one while its nodes keep changing.
+  const bool has_time = Clock::now() + 2 * progress.share < progress.deadline;  // for the others
+  if (!is_http_ && has_time && progress.last_error->code == "not_hosted") {
+    const std::string node(response.header("X-Kvstore-Node"));
+    if (std::exchange(progress.refusing_node, node) == node) return Step::kNextServer;
+    ++progress.hops;
+    connections_[current_].avoid_address();
+    connections_[current_].close();
+    return Step::kSameServer;
+  }
+  if (failure.redirects.empty()) return Step::kNextServer;
   const bool from_tls = connections_[current_].endpoint().tls;
   for (const Endpoint& server : failure.redirects)
     progress.redirects.push_back(connections_.find_or_add(server, from_tls));
