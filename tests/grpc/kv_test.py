@@ -4,7 +4,7 @@ import random
 import shutil
 import tempfile
 
-from harness import MIB, REQUIRE_LEADER, Cluster, equal, fails, pb, prefix, wait_for
+from harness import MIB, REQUIRE_LEADER, Cluster, basic, equal, fails, pb, prefix, wait_for
 from long_keys import LONG_KEYS, fill_long_keys
 
 TOO_LARGE = "INVALID_ARGUMENT", "etcdserver: request is too large"
@@ -62,6 +62,31 @@ def test_key_size():
         # The next page of a list starts at the last key followed by a zero byte.
         equal(node.kv.Range(key=key + b"\0", range_end=b"l").count, 0)
         equal(node.kv.Range(key=key, range_end=key + b"\0").count, 1)
+
+
+def test_a_key_above_a_lowered_limit_stays_readable():
+    stored, absent = b"s" * 5000, b"a" * 5000
+    with Cluster(settings={"limits.key_bytes_max": 5000, "auth.allow_plaintext": True}) as (node,):
+        node.kv.Put(key=stored, value=b"v")
+        node.stop()
+        del node.settings["limits.key_bytes_max"]
+        node.restart()
+        node.etcdctl("user", "add", "root:secret")
+        node.etcdctl("user", "add", "guest:secret")
+        node.etcdctl("user", "grant-role", "root", "root")
+        node.etcdctl("auth", "enable")
+        for key, count in (stored, 1), (absent, 0):
+            node.use(authorization=basic("root", "secret"))
+            for options, values in ({}, [b"v"]), ({"keys_only": True}, [b""]), ({"count_only": True}, []):
+                read = {"key": key} | options
+                txn = node.kv.Txn(compare=[{"key": key, "version": count}], success=[{"request_range": read}])
+                for found in node.kv.Range(**read), txn.responses[0].response_range:
+                    equal((found.count, [kv.value for kv in found.kvs]), (count, values * count))
+            node.use(authorization=basic("guest", "secret"))
+            with fails("PERMISSION_DENIED"):
+                node.kv.Range(key=key, count_only=True)
+            with fails("PERMISSION_DENIED"):
+                node.kv.Txn(failure=[{"request_range": {"key": key}}])
 
 
 def test_transaction_size():

@@ -191,14 +191,8 @@ void read_range(Call& call, const Reader& reader, const pb::RangeRequest& reques
                 pb::RangeResponse* response, LateValues* late) {
   count_range(call);
   const kvs_op op = to_op(request);
-  // A read of one key that is too long finds nothing, but the engine would refuse to scan it.
-  if (op.range.kind == KVS_RANGE_KEY &&
-      op.range.key.len > call.context().engine.limits().key_bytes_max) {
-    reader.get(request.key(), [](const kvs_item&) {});  // checks the permission
-    return;
-  }
   if (request.count_only())
-    return response->set_count(static_cast<int64_t>(reader.count(op.range)));
+    return response->set_count(static_cast<int64_t>(count_keys(call, reader, op.range)));
   uint64_t count = 0;
   const uint64_t revision = reader.revision();
   const auto take = [&](const kvs_item& item) {
