@@ -1,5 +1,6 @@
-// Goal: a lost request or response delays a pass of the verification only briefly.
-// Method: a simulated cluster whose links lose messages without closing.
+// Goal: a lost request or response delays a pass of the verification only briefly, and hides no
+// difference.
+// Method: simulated clusters whose members crash, or whose links lose messages without closing.
 #include <algorithm>
 
 #include "sim_testing.hpp"
@@ -9,8 +10,10 @@ namespace {
 
 uint64_t last_pass_ms(SimCluster& cluster) {
   uint64_t newest = 0;
-  for (size_t i = 0; i < cluster.size(); ++i)
-    newest = std::max(newest, cluster[i].node().integrity().verified_time_ms);
+  for (size_t i = 0; i < cluster.size(); ++i) {
+    if (cluster[i].running())
+      newest = std::max(newest, cluster[i].node().integrity().verified_time_ms);
+  }
   return newest;
 }
 
@@ -27,6 +30,43 @@ TEST_CASE("a lost request for a hash is repeated") {
     const uint64_t before_ms = last_pass_ms(cluster);
     REQUIRE(cluster.run_until([&] { return last_pass_ms(cluster) != before_ms; }, 15 * kSecond));
   }
+}
+
+TEST_CASE("a member that differs is not forgotten if it leaves the pass") {
+  constexpr uint64_t kHour = 3'600 * kSecond;
+  uint64_t hashed_parts = 0;
+  SUBCASE("before the last part") {
+    hashed_parts = 1;
+  }
+  SUBCASE("before the result") {
+    hashed_parts = 2;
+  }
+  SimCluster cluster(64);
+  while (cluster.size() < 5)
+    cluster[cluster.add_node()].config.options.verify_interval_ms = 24 * kHour / kMs;
+  REQUIRE(cluster.form(5));
+  SimNode& leader = cluster[cluster.leader().value()];
+  SimNode& wrong = cluster[cluster.some_follower().value()];
+  // The history fills the first part, after the stray pair.
+  for (int i = 0; i < 4; ++i)
+    REQUIRE(cluster.wait(cluster.put(0, "key", std::string(400'000, 'v'))) == Code::kOk);
+  wrong.crash(SimNode::Crash::kProcess);
+  wrong.set_stray_pair("wrong");
+  wrong.start();
+
+  const auto has_hashed = [&] { return wrong.hashed_parts() == hashed_parts; };
+  REQUIRE(cluster.run_until(has_hashed, kHour));
+  cluster.run_for(100 * kMs);
+  wrong.crash(SimNode::Crash::kProcess);
+  cluster.run_for(90 * kSecond);
+  CHECK(leader.node().counters().state_divergences == 1);
+  if (hashed_parts == 1) {
+    CHECK(last_pass_ms(cluster) == 0);
+    CHECK(leader.node().integrity().problem.empty());  // it would block the repair
+    return;
+  }
+  wrong.start();
+  CHECK(cluster.run_until([&] { return leader.node().counters().state_divergences == 2; }, kHour));
 }
 
 }  // namespace

@@ -21,7 +21,7 @@ constexpr uint64_t kPartPauseMs = 250;
 constexpr uint64_t kPartTimeoutMs = 60'000;
 // A replica that restarts can lose a request without closing its node's connection.
 constexpr uint64_t kRequestTimeoutMs = 5'000;
-// Limit on the delay after a start, and after a pass that has left a dispute or missed a member.
+// Limit on the delay after a start, and after a pass that found a difference or missed a member.
 constexpr uint64_t kPassDelayMsMax = 3'600'000;
 
 std::optional<kv::Checkpoint> next_part_of(JsonFields& response) {
@@ -63,6 +63,8 @@ void Verification::take_result(ControlPtr control) {
   const std::string problem = result.string("problem", "");
   const bool is_outvoted = result.boolean("is_outvoted", false);
   const bool is_incomplete = result.boolean("is_incomplete", false);
+  // As a problem of this member, it would block the repair of the one that has left the pass.
+  const bool has_open_dispute = result.boolean("has_open_dispute", false);
   if (result.number("unanimous_from", 0) > copied_at_.value) copied_at_ = {};
   control->finish(Code::kOk, {}, "{}");
   const uint64_t interval_ms = ctx_.options().verify_interval_ms;
@@ -70,7 +72,8 @@ void Verification::take_result(ControlPtr control) {
   next_pass_ms_ =
       ctx_.now_ms() + (is_settled ? interval_ms : std::min(interval_ms, kPassDelayMsMax));
   Integrity& integrity = ctx_.integrity();
-  if (problem.empty()) integrity.verified_time_ms = ctx_.ports().clock->wall_ms();
+  if (problem.empty() && !has_open_dispute)
+    integrity.verified_time_ms = ctx_.ports().clock->wall_ms();
   integrity.problem = problem;
   if (is_outvoted && interval_ms != 0) return stop_(corrupt(problem));
   if (!problem.empty()) KVS_LOG(kError, "node", "{}", problem);
@@ -241,18 +244,21 @@ void Verification::end_pass() {
     }
     order.insert(id == ctx_.identity().id ? order.end() : order.begin(), id);  // it may stop
   }
-  if (!disputed.empty() || pass->has_open_dispute) ++ctx_.counters().state_divergences;
+  const bool has_difference = !disputed.empty() || pass->has_open_dispute;
+  if (has_difference) ++ctx_.counters().state_divergences;
   const auto voters = std::ranges::count(configuration.members, true, &raft::Member::voter);
-  bool is_incomplete = pass->has_open_dispute, lacks_voter = false;
+  // An outvoted member can miss its result, so every difference is checked again soon.
+  bool is_incomplete = has_difference, lacks_voter = false;
   for (const raft::Member& member : configuration.members) {
     if (pass->members.contains(member.id)) continue;
     is_incomplete = true;
     lacks_voter = lacks_voter || member.voter;
   }
   for (const raft::NodeId id : order) {
-    nlohmann::json result{{"is_incomplete", is_incomplete}};
+    nlohmann::json result{{"is_incomplete", is_incomplete},
+                          {"has_open_dispute", pass->has_open_dispute}};
     const uint64_t index = pass->members.at(id).differs_at;
-    if (std::cmp_equal(agreeing, voters) && disputed.empty() && !pass->has_open_dispute) {
+    if (std::cmp_equal(agreeing, voters) && !has_difference) {
       result["unanimous_from"] = pass->first_index;
     } else if (index != 0 && intact >= configuration.quorum()) {
       result["is_outvoted"] = true;

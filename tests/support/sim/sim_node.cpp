@@ -479,6 +479,7 @@ void SimNode::hash_state(const kv::Checkpoint& part) {
   Result<kv::StateHash> hash = kv::hash_state(
       **view, [] { return false; }, part);
   KVS_ASSERT(hash.ok());
+  if (part.part_bytes != 0) ++hashed_parts_;
   enter_later(world_->below(disk_faults.sync_max_us + 1), [h = *hash, part](node::Node& n) {
     part.part_bytes != 0 ? n.on_part_hash(h) : n.on_state_hash(h);
   });

@@ -189,6 +189,7 @@ class SimNode final : public Endpoint,
   }
   uint64_t life() const { return life_; }
   bool fenced() const { return fenced_; }
+  uint64_t hashed_parts() const { return hashed_parts_; }  // of verifications, in all its lives
   const raft::testing::TestDisk& log_disk() const { return log_; }
   // The clock against which this node's clients set deadlines.
   uint64_t clock_ms() { return now_ms(); }
@@ -333,6 +334,7 @@ class SimNode final : public Endpoint,
   std::deque<ApplyTask> apply_queue_;
   uint64_t report_due_us_ = 0;  // delivery time of the latest apply report
   bool receiving_ = false;
+  uint64_t hashed_parts_ = 0;
   uint64_t snapshots_received_ = 0;
 };
 
