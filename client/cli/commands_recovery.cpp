@@ -232,7 +232,7 @@ std::optional<client::Error> rebuild_replicas(const Options& options, client::Cl
   const std::string& node = options.node_id;
   const auto lost = keyspaces_on(client, node, "lost");
   if (!lost) return lost.error();
-  std::vector<std::string> problems;
+  std::vector<std::string> problems, refused;
   int polls = 0;
   for (const std::string& name : *lost) {
     auto moved = client.move_replica(name, node, node);
@@ -241,12 +241,15 @@ std::optional<client::Error> rebuild_replicas(const Options& options, client::Cl
       std::this_thread::sleep_for(kMemberPoll);
       moved = client.move_replica(name, node, node);
     }
-    if (!moved) problems.push_back(moved.error().message);
+    if (moved) continue;
+    problems.push_back(moved.error().message);
+    refused.push_back(name);
   }
   const auto list = client.list_keyspaces();
   if (!list) return list.error();
   for (const client::Keyspace& one : list->keyspaces) {
     if (std::ranges::count(one.replicas, node, &client::Keyspace::Replica::node_id) == 0) continue;
+    if (std::ranges::count(refused, one.name) != 0) continue;
     if (const auto error = await_moves(options, client, io, one.name))
       problems.push_back(error->message);
   }

@@ -48,6 +48,80 @@ def test_the_target_of_a_move_is_rebuilt():
         equal(ok(target, "GET", "/keyspaces/single/kv/k?raw"), b"v")
 
 
+def await_no_leader(node, name):
+    wait_for("the outage", lambda: ok(node, "GET", f"/keyspaces/{name}")["leader"] is None)
+
+
+def test_a_leaving_voter_can_cost_the_quorum():
+    with Cluster() as cluster:
+        first, victim = cluster[0], add_host(cluster)
+        create(first, "events")
+        client(first, "--keyspace", "events", "put", "k", "v")
+        victim.kill()
+        await_no_leader(first, "events")
+        client(first, "keyspace", "update", "events", "--replicas=1")
+        wipe(victim, first)
+        assert "have no quorum: events" in client(first, "member", "rebuild", victim.name, code=5)
+        assert "keyspace recover events" in client(first, "member", "rebuild", victim.name, "--force", code=5)
+        client(first, "keyspace", "recover", "events")
+        equal(ok(first, "GET", "/keyspaces/events/kv/k?raw"), b"v")
+
+
+def test_a_leaving_voter_can_keep_the_quorum():
+    with Cluster() as cluster:
+        first, leaving, victim = cluster[0], add_host(cluster), add_host(cluster)
+        create(first, "events", nodes=[node.name for node in cluster.nodes])
+        client(first, "--keyspace", "events", "put", "k", "v")
+        for node in leaving, victim:
+            node.kill()
+        await_no_leader(first, "events")
+        client(first, "keyspace", "update", "events", "--replicas=2")
+        leaving.restart()
+        wait_for("the blocked move", lambda: ok(first, "GET", "/keyspaces/events").get("move_blocked"))
+        wipe(victim, first)
+        client(first, "member", "rebuild", victim.name)
+        equal(nodes_of(first, "events"), [first.name, victim.name])
+        equal(ok(victim, "GET", "/keyspaces/events/kv/k?raw"), b"v")
+
+
+def test_the_absent_target_of_a_move_costs_no_quorum():
+    with Cluster() as cluster:
+        first, (origin, victim, target) = cluster[0], [add_host(cluster) for _ in range(3)]
+        create(first, "events", nodes=[first.name, origin.name, victim.name])
+        target.kill()
+        client(first, "keyspace", "move", "events", origin.name, target.name)
+        victim.kill()
+        wipe(victim, first)
+        client(first, "--keyspace", "events", "put", "k", "v")
+        said = client(first, "member", "rebuild", victim.name, "--give-up-after=1s", code=5)
+        assert f"its move waits for {target.name}" in said, said
+        target.restart()
+        client(first, "member", "rebuild", victim.name)
+        equal(ok(victim, "GET", "/keyspaces/events/kv/k?raw"), b"v")
+
+
+def test_an_election_during_a_move_is_not_a_lost_quorum():
+    with Cluster() as cluster:
+        first, (other, victim, target) = cluster[0], [add_host(cluster) for _ in range(3)]
+        create(first, "events", nodes=[first.name, other.name, victim.name])
+        target.pause()
+        client(first, "keyspace", "update", "events", "--replicas=4")
+        for node in target, victim:
+            node.kill()
+            client(first, "member", "remove", node.name, "--force")
+        for node in first, other:
+            node.kill()
+        for node in first, other:
+            node.start()
+
+        def has_leader():
+            keyspace = request(first, "GET", "/keyspaces/events")[2]
+            assert "quorum_lost" not in keyspace, keyspace
+            return keyspace.get("leader")
+
+        wait_for("the election", has_leader)
+
+
 def test_a_pending_replacement_is_not_a_lost_quorum():
     with Cluster(3) as cluster:
         first, victim = cluster[0], cluster[2]

@@ -38,11 +38,11 @@ ordered_json summary(Bytes name, uint64_t group, const wire::ClusterId& cluster,
 }
 
 // Says how to replace the lost replica on this node.
-std::string replacement_advice(const Keyspace& keyspace, const std::string& node, bool is_voter,
+std::string replacement_advice(const Keyspace& keyspace, const std::string& node, bool is_spare,
                                const Membership& members) {
   const std::string move = fmt::format("kvstore-client keyspace move {} {}", keyspace.name, node);
   if (members.find_name(node) != nullptr &&
-      (!is_voter || keyspace.staying() >= Keyspace::kReplicasToRebuildMin))
+      (is_spare || keyspace.staying() >= Keyspace::kReplicasToRebuildMin))
     return fmt::format("run '{} {}'", move, node);
   const bool has_free_node = std::ranges::any_of(members.members(), [&](const MemberInfo& member) {
     return std::ranges::count(keyspace.replicas, member.name, &ReplicaInfo::node_name) == 0;
@@ -179,20 +179,55 @@ const ReplicaInfo* Survey::find_silent(const Keyspace& keyspace, const Membershi
   return nullptr;
 }
 
+// A replica asks the voters of its own log, and those with a newer log refuse (Raft thesis, 3.6.1).
+bool Survey::may_be_elected(const Keyspace& keyspace, const ReplicaInfo& candidate,
+                            const Membership& members) const {
+  const auto has_log = [&](const ReplicaInfo& replica) {
+    const std::string state = state_of(replica, members);
+    return state == "voter" || (state == "joining" && is_survivor(replica));
+  };
+  if (!has_log(candidate)) return false;
+  const Replica& own = replicas_.at(candidate.id);
+  const auto votes = std::ranges::count_if(keyspace.replicas, [&](const ReplicaInfo& other) {
+    return own.voters.contains(other.node_name) && has_log(other) &&
+           progress_of(other.id)->last <= own.progress.last;
+  });
+  return own.voters.empty() || std::cmp_greater(2 * votes, own.voters.size());
+}
+
+bool Survey::can_spare(const Keyspace& keyspace, const std::string& node,
+                       const Membership& members) const {
+  const ReplicaInfo* leader = leader_of(keyspace);
+  if (leader == nullptr) return false;
+  const std::set<std::string>& voters = replicas_.at(leader->id).voters;
+  if (!voters.contains(node)) return !voters.empty();
+  const auto others = std::ranges::count_if(keyspace.replicas, [&](const ReplicaInfo& other) {
+    return other.node_name != node && voters.contains(other.node_name) &&
+           state_of(other, members) == "voter";
+  });
+  return std::cmp_greater(2 * others, voters.size());
+}
+
 bool Survey::has_lost_quorum(const Keyspace& keyspace, const Membership& members) const {
   if (has_leader(keyspace) || find_silent(keyspace, members) != nullptr) return false;
   std::set<std::string> lost;  // a node never has two voters
   size_t voters = 0;
+  bool has_old_version = false;
   for (const ReplicaInfo& replica : keyspace.replicas) {
     const std::string state = state_of(replica, members);
     if (state == "lost") {
       lost.insert(replica.node_name);
     } else if (state == "voter") {
       ++voters;
+      has_old_version = has_old_version || replicas_.at(replica.id).voters.empty();
     }
   }
-  // A lost replica may never have voted, and some of those that stay may not vote yet.
-  return !lost.empty() && voters <= std::min(lost.size(), keyspace.staying() / 2);
+  if (lost.empty()) return false;
+  // An estimate: a lost replica may never have voted, and some that stay may not vote yet.
+  if (has_old_version) return voters <= std::min(lost.size(), keyspace.staying() / 2);
+  return std::ranges::none_of(keyspace.replicas, [&](const ReplicaInfo& replica) {
+    return may_be_elected(keyspace, replica, members);
+  });
 }
 
 bool Survey::is_restoring(const Keyspace& keyspace) const {
@@ -214,8 +249,8 @@ Placement::Findings Survey::findings(const Catalog& catalog, const Membership& m
       if (state == "voter") bytes = std::max(bytes, progress_of(replica.id)->copy_bytes);
       if (replica.leaving && (state == "voter" || state == "unreachable"))
         found.may_stay.insert(replica.id);
-      if (state == "lost" && blocks_move(keyspace, replica, members))
-        found.lost_non_voters.insert(replica.id);
+      if (state == "lost" && can_spare(keyspace, replica.node_name, members))
+        found.lost_spares.insert(replica.id);
     }
     for (const ReplicaInfo& replica : keyspace.replicas) {
       const auto room = found.room_bytes.find(replica.node);
@@ -231,30 +266,33 @@ bool Survey::blocks_move(const Keyspace& keyspace, const ReplicaInfo& replica,
                          const Membership& members) const {
   const ReplicaInfo* leader = leader_of(keyspace);
   if (leader == nullptr || replica.leaving) return false;
-  const std::set<std::string>& voters = replicas_.at(leader->id).voters;  // old versions send none
+  const std::set<std::string>& voters = replicas_.at(leader->id).voters;
   if (voters.empty() || voters.contains(replica.node_name)) return false;
   const std::string state = state_of(replica, members);
   if (state != "joining") return state != "voter";
   return replicas_.contains(replica.id) && replicas_.at(replica.id).lacks_space;
 }
 
-bool Survey::is_rebuild_blocked(const Keyspace& keyspace, const Membership& members) const {
+bool Survey::is_removal_blocked(const Keyspace& keyspace, const Membership& members) const {
   size_t working = 0, failed = 0;
-  bool rebuilds = false;
+  bool leaves = false, joins = false, rebuilds = false;
   for (const ReplicaInfo& replica : keyspace.replicas) {
     const std::string state = state_of(replica, members);
     if (state == "voter") {
       ++working;
+      leaves = leaves || replica.leaving;
       rebuilds = rebuilds || (replica.leaving && keyspace.staying_on(replica.node_name) != nullptr);
-    } else if (state != "joining" && !replica.leaving) {
-      ++failed;
+    } else if (!replica.leaving) {
+      joins = joins || state == "joining" || blocks_move(keyspace, replica, members);
+      if (state != "joining") ++failed;
     }
   }
-  return rebuilds && has_leader(keyspace) && failed != 0 && working - 1 <= failed;
+  const bool is_due = rebuilds || (leaves && !joins);
+  return is_due && has_leader(keyspace) && failed != 0 && working - 1 <= failed;
 }
 
 bool Survey::is_move_blocked(const Keyspace& keyspace, const Membership& members) const {
-  if (is_rebuild_blocked(keyspace, members)) return true;
+  if (is_removal_blocked(keyspace, members)) return true;
   return std::ranges::any_of(keyspace.replicas, [&](const ReplicaInfo& replica) {
     return blocks_move(keyspace, replica, members);
   });
@@ -326,8 +364,8 @@ std::string Survey::outage_of(const Keyspace& keyspace, const Membership& member
     if (state_of(replica, members) == "voter") voters.insert(replica.node_name);
   }
   std::vector<std::string> causes;
-  if (is_rebuild_blocked(keyspace, members))
-    causes.emplace_back("it cannot spare the replica that is to be built again");
+  if (is_removal_blocked(keyspace, members))
+    causes.emplace_back("it cannot spare the replica that is to be built again or removed");
   for (const ReplicaInfo& replica : keyspace.replicas) {
     const std::string state = state_of(replica, members);
     const std::string& node = replica.node_name;
@@ -352,8 +390,9 @@ std::string Survey::outage_of(const Keyspace& keyspace, const Membership& member
                       node));
     } else if (state == "lost" && serves && !replica.leaving &&
                !is_repair_due(keyspace, replica, members)) {
+      const bool is_spare = can_spare(keyspace, node, members);
       causes.push_back(fmt::format("the replica on {} is lost: {}", node,
-                                   replacement_advice(keyspace, node, !blocks, members)));
+                                   replacement_advice(keyspace, node, is_spare, members)));
     }
   }
   if (serves && causes.empty()) return "";

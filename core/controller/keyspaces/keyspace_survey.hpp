@@ -59,9 +59,9 @@ class Survey {
                                   const Membership& members) const;
   nlohmann::ordered_json describe_default(const Context& ctx) const;
   nlohmann::ordered_json describe_all(const Context& ctx, const Catalog& catalog) const;
-  // Returns true if the keyspace has a leader, which waits for this new replica in vain.
-  bool blocks_move(const Keyspace& keyspace, const ReplicaInfo& replica,
-                   const Membership& members) const;
+  // Returns true if the keyspace has a leader that is known not to need the vote of this node.
+  bool can_spare(const Keyspace& keyspace, const std::string& node,
+                 const Membership& members) const;
 
  private:
   struct Replica {
@@ -72,11 +72,16 @@ class Survey {
     std::string problem;
     bool lacks_space = false;
     bool is_damaged = false, wants_repair = false;
-    std::set<std::string> voters = {};  // the names of their nodes
+    std::set<std::string> voters = {};  // the names of their nodes; old versions send none
   };
 
-  // A replica must leave before it is built again.  Returns true if the others are no majority.
-  bool is_rebuild_blocked(const Keyspace& keyspace, const Membership& members) const;
+  bool may_be_elected(const Keyspace& keyspace, const ReplicaInfo& candidate,
+                      const Membership& members) const;
+  // Returns true if the keyspace has a leader, which waits for this new replica in vain.
+  bool blocks_move(const Keyspace& keyspace, const ReplicaInfo& replica,
+                   const Membership& members) const;
+  // Returns true if a working voter must leave next, but the others would not be a majority.
+  bool is_removal_blocked(const Keyspace& keyspace, const Membership& members) const;
   bool is_move_blocked(const Keyspace& keyspace, const Membership& members) const;
   // Describes the damage of a replica, with the state of its repair.  Returns "" if it is intact.
   std::string damage_of(const Keyspace& keyspace, const ReplicaInfo& replica,

@@ -365,8 +365,8 @@ Status Placement::move_replica(Keyspace* keyspace, const ReplicaInfo& old, const
             fmt::format("'{}' already has a replica of '{}'", to.name, keyspace->name)};
   }
   if (to.name != old.node_name && cancel_move(keyspace, old, to)) return Status();
-  // The group needs no majority without a replica that has never voted.
-  const bool is_spare = to.name == old.node_name && found_.lost_non_voters.contains(old.id);
+  // During a move, the replicas that stay are not the voters.
+  const bool is_spare = to.name == old.node_name && found_.lost_spares.contains(old.id);
   if (has_replica_on(*keyspace, to.name) && !is_spare &&
       keyspace->staying() < Keyspace::kReplicasToRebuildMin) {
     if (to.name != old.node_name) {

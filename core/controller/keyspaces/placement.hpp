@@ -34,7 +34,7 @@ class Placement {
   // The results of a survey.  A missing entry imposes no restriction.
   struct Findings {
     std::set<raft::NodeId> lost_replicas;         // whose files are gone
-    std::set<raft::NodeId> lost_non_voters;       // lost before they became voters
+    std::set<raft::NodeId> lost_spares;           // lost, but not needed for a majority
     std::set<raft::NodeId> may_stay;              // leaving replicas whose move can be cancelled
     std::map<uint64_t, Status> lost_quorums;      // by group: why it cannot carry out a move
     std::map<uint64_t, uint64_t> copy_bytes;      // by group
