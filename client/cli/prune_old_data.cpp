@@ -81,13 +81,17 @@ std::string reason_to_keep(const fs::path& old, const fs::path& dir) {
     uint64_t& id = newest[replica.stem()];
     id = std::max(id, replica_id_of(replica));
   }
+  // --force deletes all of them, so the user must see all of them.
+  std::set<std::string> gaps;
   for (const fs::path& replica : replicas) {
-    if (!newest.contains(replica.stem()))
-      return fmt::format("the node has no complete replica of '{}'", replica.stem().string());
-    if (newest[replica.stem()] < replica_id_of(replica))
-      return fmt::format("the node has an older replica of '{}'", replica.stem().string());
+    const std::string name = replica.stem();
+    if (!newest.contains(name)) {
+      gaps.insert(fmt::format("no complete replica of '{}'", name));
+    } else if (newest[name] < replica_id_of(replica)) {
+      gaps.insert(fmt::format("an older replica of '{}'", name));
+    }
   }
-  return "";
+  return gaps.empty() ? "" : fmt::format("the node has {}", fmt::join(gaps, " and "));
 }
 
 Status check_can_prune(const fs::path& old, const Options& options) {
@@ -102,8 +106,8 @@ Status check_can_prune(const fs::path& old, const Options& options) {
   const std::string reason = reason_to_keep(old, options.data_dir);
   if (reason.empty()) return Status();
   return invalid(
-      fmt::format("{} may have the only copy of some data, because {}. If you no longer "
-                  "need it, pass --force",
+      fmt::format("{} may have the only copy of some data, because {}. If the node is still "
+                  "catching up, try again later. If you no longer need that data, pass --force",
                   old.string(), reason));
 }
 
