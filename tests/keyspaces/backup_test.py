@@ -158,6 +158,17 @@ def test_an_agent_says_that_it_cannot_list_the_keyspaces():
     assert "cannot tell whether this backup lacks a new keyspace" in log_of_a_late_keyspace(hang_up)
 
 
+def test_an_agent_that_stops_after_its_cluster_says_so_too():
+    with Cluster(1) as cluster:
+        create(cluster[0], "events")
+        for name, flags in ("default", []), ("events", ["--keyspace=events"]):
+            with Agent(cluster, cluster.dir / name, *flags, changes="10s") as running:
+                running.wait_log("stored a base")
+                cluster[0].stop()
+            equal("cannot tell whether this backup lacks a new keyspace" in running.log(), not flags)
+            cluster[0].restart()
+
+
 def test_a_restored_status_key_is_neither_a_backup_nor_an_agent():
     with Cluster(1) as cluster:
         node, file = cluster[0], cluster.dir / "snapshot"

@@ -417,8 +417,9 @@ Failure Agent::store_remaining() {
   // The next agent can compare changes with the history more exactly than a base.
   if (current && monitor_.base_revision > revision)
     writers_->recorder.flush(monitor_.base_revision, deadline);
+  if (!options_.client.keyspace.empty()) return std::nullopt;
   // This comes last, so that it takes no time from the backup.
-  if (const auto error = current ? writers_->bases.check_keyspaces(client_) : std::nullopt)
+  if (const auto error = current ? writers_->bases.check_keyspaces(client_) : current.error())
     monitor_.log("warning: cannot tell whether this backup lacks a new keyspace: " +
                  error->message);
   return std::nullopt;
