@@ -8,7 +8,18 @@ import shutil
 
 from damage import await_health, flip_a_bit, repairing_cluster
 from harness import Cluster, equal, wait_for
-from spaces import add_host, await_agreement, client, create, encrypted_node, ok, refusal, request, turn_auth_on
+from spaces import (
+    add_host,
+    await_agreement,
+    client,
+    create,
+    encrypted_node,
+    ok,
+    refusal,
+    request,
+    run_client,
+    turn_auth_on,
+)
 
 
 def await_plan(node, *lost):
@@ -59,6 +70,16 @@ def test_the_best_survivor_and_the_hosts_go_on():
         await_agreement(ahead, "default")
         for name in "default", "apart", "shared":
             equal(client(lost[0], "--keyspace", name, "get", "k").strip(), name)
+
+
+def test_the_plan_names_a_keyspace_without_survivors():
+    with Cluster(2) as (survivor, lost):
+        create(survivor, "pair")
+        create(survivor, "single", nodes=[lost.name])
+        lost.kill()
+        await_plan(survivor, lost)
+        said = run_client(survivor, "cluster", "recover", "--lost", lost.name, "--dry-run").stderr
+        assert "no replica of 'single' is left" in said and "pair" not in said, said
 
 
 def test_with_users_and_encryption():

@@ -244,7 +244,8 @@ std::string ClusterRecovery::describe(const Request& request, const Positions& f
   auth::Document out{{"from", ctx_.identity().name},
                      {"old_cluster_id", cluster_id_text(ctx_.identity().cluster)},
                      {"survivors", auth::Document::array()},
-                     {"without_quorum", auth::Document::array()}};
+                     {"without_quorum", auth::Document::array()},
+                     {"without_replicas", auth::Document::array()}};
   for (const MemberInfo& member : ctx_.membership().members()) {
     if (member.host_only || !found.contains(member.id)) continue;
     const raft::LogId last = found.at(member.id).last;
@@ -258,6 +259,8 @@ std::string ClusterRecovery::describe(const Request& request, const Positions& f
     });
     if (std::cmp_less_equal(2 * kept, keyspace.replicas.size()))
       out["without_quorum"].push_back(keyspace.name);
+    if (kept == 0 && plan.catalog->predecessor(keyspace.name) == nullptr)
+      out["without_replicas"].push_back(keyspace.name);
   }
   return text_of(out);
 }
