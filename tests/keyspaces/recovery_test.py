@@ -2,6 +2,7 @@
 
 Method: real servers lose the folders of their replicas.
 """
+import concurrent.futures
 import json
 import os
 import shutil
@@ -59,6 +60,36 @@ def test_the_most_recent_survivor_is_chosen():
         assert after["cluster_id"] != before["cluster_id"]
         await_agreement(first, "events")
         wait_for("the old files to go", lambda: all(folders(node) == ["events"] for node in cluster.nodes))
+
+
+def test_a_deposed_leader_with_a_longer_log_is_not_chosen():
+    with Cluster() as cluster, concurrent.futures.ThreadPoolExecutor(20) as pool:
+        first, hosts = cluster[0], [add_host(cluster) for _ in range(4)]
+        deposed, survivor, *victims = hosts
+        create(first, "events", nodes=[node.name for node in hosts])
+
+        def lengthen_log():
+            request(deposed, "POST", "/keyspaces/events/cluster/leader", {"node_id": deposed.name})
+            for node in hosts[1:]:
+                node.kill()
+            unknown = pool.map(lambda _: request(deposed, "PUT", "/keyspaces/events/kv/k?timeout=1s", "never")[0], range(20))
+            is_longer = list(unknown).count(504) == 20
+            if is_longer:
+                deposed.kill()
+            for node in hosts[1:]:
+                node.restart()
+            client(survivor, "--keyspace=events", "put", "k", "acknowledged")
+            return is_longer
+
+        wait_for("writes that only the leader has", lengthen_log)
+        survivor.kill()
+        lose_replicas(*victims)
+        for node in deposed, survivor:
+            node.restart()
+        await_loss(first)
+        best, other = json.loads(client(first, "keyspace", "recover", "events", "--format=json"))["survivors"]
+        assert best["node_id"] == survivor.name and best["index"] < other["index"], (best, other)
+        equal(client(deposed, "--keyspace=events", "get", "k"), "acknowledged\n")
 
 
 def test_a_killed_recovery_goes_on_with_users_and_encryption():
