@@ -5,6 +5,9 @@
 #include <algorithm>
 
 #include <doctest/doctest.h>
+#include <nlohmann/json.hpp>
+
+#include "controller/keyspaces/keyspace_survey.hpp"
 
 namespace kvstore::node::placement_test {
 namespace {
@@ -57,6 +60,34 @@ TEST_CASE_FIXTURE(Fixture, "new keyspaces spread their replicas and leaders even
     CHECK(spread().first <= 1);
     CHECK(spread().second <= 1);
   }
+}
+
+TEST_CASE_FIXTURE(Fixture, "a rebuilt learner is not the former voter on its node") {
+  add_hosts(3);
+  REQUIRE(create("a", 0, {"n1", "n2", "n3"}).ok());
+  const Keyspace& keyspace = catalog.keyspaces.front();
+  Membership members;
+  Survey survey;
+  const auto report = [&](size_t i, const char* state, uint64_t last_index,
+                          const std::vector<std::string>& voters) {
+    const ReplicaInfo& replica = keyspace.replicas[i];
+    MemberInfo node = replica.member();
+    node.id = replica.node;
+    REQUIRE(members.add_at_stale_address(node).ok());
+    nlohmann::json response{{"version", 1}};
+    response["replicas"][std::to_string(replica.id.value)] = {{"state", state},
+                                                              {"problem", ""},
+                                                              {"auth", "off"},
+                                                              {"last_index", last_index},
+                                                              {"voters", voters}};
+    survey.add(replica.node, response.dump());
+  };
+  report(0, "joining", 20, {"n1"});  // it has replayed only the beginning of the log
+  report(1, "voter", 70, {"n2", "n3"});
+  CHECK(survey.has_lost_quorum(keyspace, members));
+  Placement placement = edit();
+  placement.set_findings(survey.findings(catalog, members));
+  CHECK(placement.resize("a", 1).reason() == Reason::kQuorumLoss);
 }
 
 TEST_CASE_FIXTURE(Fixture, "a rebalance fills new nodes with the fewest moves") {

@@ -188,11 +188,14 @@ bool Survey::may_be_elected(const Keyspace& keyspace, const ReplicaInfo& candida
   };
   if (!has_log(candidate)) return false;
   const Replica& own = replicas_.at(candidate.id);
+  if (own.voters.empty()) return true;  // it has not reported them yet
+  // A learner cannot campaign, but a voter can until its removal is committed (Raft thesis, 4.2.2).
+  if (own.state != "voter" && !candidate.leaving) return false;
   const auto votes = std::ranges::count_if(keyspace.replicas, [&](const ReplicaInfo& other) {
     return own.voters.contains(other.node_name) && has_log(other) &&
            progress_of(other.id)->last <= own.progress.last;
   });
-  return own.voters.empty() || std::cmp_greater(2 * votes, own.voters.size());
+  return std::cmp_greater(2 * votes, own.voters.size());
 }
 
 bool Survey::can_spare(const Keyspace& keyspace, const std::string& node,
