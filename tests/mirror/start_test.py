@@ -1,12 +1,12 @@
-"""Goal: a mirror survives if auth is turned on during one of its first requests, as in a new chain.
+"""Goal: the mirrors of a new chain can start in any order.
 
-Method: a relay refuses one request as the source then does.
+Method: real servers.  A relay refuses one request, as a source does whose base turns auth on meanwhile.
 """
 import itertools
 
-from harness import Cluster
+from harness import Cluster, equal
 from harness.relay import Relay
-from mirrors import Mirror, await_copy, mirror, put
+from mirrors import Mirror, as_root, await_copy, await_equal, copy_once, keys, leases, mirror, ok, put, turn_auth_on
 
 BODY = b'{"error":{"code":"unauthenticated","message":"the request has no user","retryable":false,"committed":"no"}}'
 REFUSAL = (b"HTTP/1.1 401 Unauthorized\r\nContent-Type: application/json\r\nConnection: close\r\n"
@@ -31,3 +31,47 @@ def test_only_a_repeated_refusal_ends_the_mirror():
                 await_copy(source, standby)
         with refusing(source[0], range(1000)) as relay:
             assert "has no user" in mirror("run", relay.address, standby, code=6)
+
+
+def test_the_end_of_a_chain_can_start_first():
+    with Cluster() as primary, Cluster() as middle, Cluster() as end, Mirror(middle, end):
+        put(primary, "key")
+        await_copy(middle, end)
+        copy_once(primary, middle)
+        await_equal(middle, end)
+        equal(keys(end), ["key"])
+
+
+def test_the_end_of_a_chain_keeps_the_keys_that_its_source_has_discarded():
+    with Cluster() as primary, Cluster() as middle, Cluster() as end:
+        put(middle, "discarded")
+        copy_once(middle, end)
+        for key in "ab":
+            put(primary, key)
+        copy_once(primary, middle, "--force")
+        assert "has writes that" in mirror("run", middle, end, code=5)
+        equal(keys(end), ["discarded"])
+
+
+def test_the_end_of_a_chain_keeps_a_discarded_lease():
+    with Cluster() as primary, Cluster() as middle, Cluster() as end:
+        ok(middle[0], "POST", "/leases", {"ttl": "1h"})
+        copy_once(middle, end)
+        put(primary, "key")
+        copy_once(primary, middle, "--force")
+        assert "has writes that" in mirror("run", middle, end, code=5)
+        equal(len(leases(end)), 1)
+
+
+def test_the_end_of_a_chain_keeps_its_own_users():
+    with Cluster() as primary, Cluster() as middle, Cluster() as end:
+        turn_auth_on(end)
+        ok(end[0], "PUT", "/auth/users/own", {"password": "secret"})
+        copy_once(middle, end, *as_root(end, "to", "secret"))
+        put(primary, "key")
+        turn_auth_on(primary)
+        logins = [*as_root(primary, "from", "secret"), *as_root(end, "to", "secret"), "--allow-open-raft-port"]
+        with Mirror(primary, middle, *logins) as first:
+            first.await_log("copying changes")
+        assert "has writes that" in mirror("run", middle, end, *logins, code=5)
+        ok(end[0], "GET", "/auth/users/own")

@@ -13,10 +13,9 @@ using Action = kv::Pairing::Action;
 using kv::MirrorRole;
 using kv::Promotion;
 
-// The server checks the leases and the rules.  A store of format 1 can have keys at revision 1.
-client::Result<bool> is_unused(Side& side) {
-  const kv::MirrorStatus& status = side.status();
-  if (status.head.revision > 1 || status.role == MirrorRole::kStandby) return false;
+// A store of format 1 can have keys at revision 1.
+client::Result<bool> has_had_no_keys(Side& side) {
+  if (side.status().head.revision > 1) return false;
   const client::Result<kv::DataPage> keys = side.source().read_digests({});
   if (!keys) return keys.error();
   return keys->data.empty();
@@ -77,8 +76,10 @@ client::Result<Pairing> pair_sides(Side& from, Side& to, const RunOptions& optio
           "{} follows {}, and {} follows {}, so this mirror is not needed: run one for each pair",
           from.address(), from.status().peer.address, to.address(), to.status().peer.address));
     }
-    const client::Result<bool> is_free =
-        to.has_left(from, Promotion::kDetach) ? false : is_unused(to);
+    // The server checks the leases and the rules.
+    const bool is_taken =
+        to.has_left(from, Promotion::kDetach) || to.status().role == MirrorRole::kStandby;
+    const client::Result<bool> is_free = is_taken ? false : has_had_no_keys(to);
     if (!is_free) return is_free.error();
     if (!*is_free) return refusal(other_data(from, to), "mirror_diverged");
   }
@@ -109,7 +110,8 @@ client::Result<kv::FollowStep> first_step(const Pairing& pairing, const RunOptio
   }
   kv::FollowStep step =
       kv::follow_step(its, target.status(), its.as_peer(options.prefixes, own_rules));
-  step.force = !moves && (options.force || target.status().role == MirrorRole::kCopying);
+  step.force = !moves && (options.force || action == Action::kDiverged ||
+                          target.status().role == MirrorRole::kCopying);
   // An etcd that was created again has the same id, so two copies need not have the same history.
   if (its.is_etcd && !step.lineage.empty()) step.lineage.back().time_ms = tools::unix_time_ms();
   return step;
@@ -134,6 +136,14 @@ client::Result<bool> has_keys_after_fork(const Side& source, Side& standby) {
     if (!key) return key.error();
     if (*key == nullptr || (*key)->revision > fork.revision) return *key != nullptr;
   }
+}
+
+client::Result<bool> has_only_empty_base(const Side& source, Side& standby) {
+  const kv::MirrorSide& its = standby.status();
+  const bool loses_rules =
+      its.peer.own_rules && its.peer.prefixes.empty() && source.status().auth_on;
+  if (!source.status().follows() || its.position.events != 0 || loses_rules) return false;
+  return has_had_no_keys(standby);
 }
 
 Error diverged(const Side& source, const Side& standby) {

@@ -173,7 +173,12 @@ class Runner {
     const client::Result<bool> is_ahead =
         action == kDiverged ? true : has_keys_after_fork(source, target);
     if (!is_ahead) return is_ahead.error();
-    if (*is_ahead) return options_.force ? start(pairing) : diverged(source, target);
+    if (*is_ahead) {
+      const client::Result<bool> may_replace =
+          options_.force ? true : has_only_empty_base(source, target);
+      if (!may_replace) return may_replace.error();
+      return *may_replace ? start(pairing) : diverged(source, target);
+    }
     if (const auto step = kv::update_step(source.status(), target.status()))
       return target.cluster().take(*step).value_or(look_again());
     if (options_.force && target.status().role == kv::MirrorRole::kStandby) {
