@@ -166,6 +166,7 @@ class Agent {
   uint64_t holder_lease_ = 0;     // of the agent for which this one stands by
   uint64_t holder_base_ms_ = 0;   // its last base that was found in the destination
   uint64_t status_revision_ = 0;  // of this agent's last write
+  uint64_t epoch_ = 0;            // at the last tick
   bool has_started_ = false;      // it has been active or a standby
   size_t start_attempts_ = 0;
   uint64_t base_before_stall_ms_ = 0;  // a stalled agent may still store bases
@@ -192,6 +193,8 @@ Failure Agent::tick() {
   monitor_.has_reached_cluster = true;
   has_feed_ = role->feature_level >= kv::kMirrorLevel;
   if (writers_) writers_->session->has_feed = has_feed_;
+  // A failover can lose the last status, and a switch back can follow before the next tick.
+  if (std::exchange(epoch_, role->epoch) < role->epoch) status_revision_ = 0;
   return role->is_primary() ? tick_on_primary(*current) : tick_on_standby(*current, *role);
 }
 
