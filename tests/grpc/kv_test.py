@@ -72,7 +72,7 @@ def test_a_key_above_a_lowered_limit_stays_readable():
         del node.settings["limits.key_bytes_max"]
         node.restart()
         node.etcdctl("user", "add", "root:secret")
-        node.etcdctl("user", "add", "guest:secret")
+        node.etcdctl("user", "add", "app:secret")
         node.etcdctl("user", "grant-role", "root", "root")
         node.etcdctl("auth", "enable")
         for key, count in (stored, 1), (absent, 0):
@@ -82,7 +82,7 @@ def test_a_key_above_a_lowered_limit_stays_readable():
                 txn = node.kv.Txn(compare=[{"key": key, "version": count}], success=[{"request_range": read}])
                 for found in node.kv.Range(**read), txn.responses[0].response_range:
                     equal((found.count, [kv.value for kv in found.kvs]), (count, values * count))
-            node.use(authorization=basic("guest", "secret"))
+            node.use(authorization=basic("app", "secret"))
             with fails("PERMISSION_DENIED"):
                 node.kv.Range(key=key, count_only=True)
             with fails("PERMISSION_DENIED"):

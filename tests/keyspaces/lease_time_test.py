@@ -7,7 +7,7 @@ import shutil
 import time
 
 from harness import Cluster, wait_for
-from spaces import client, create, ok, request
+from spaces import await_plan, client, create, ok, request
 
 CHECKPOINTS = {"leases.checkpoint_ms": 200}
 TTL_MS, AGE_MS = 3_600_000, 8000
@@ -50,7 +50,6 @@ def test_restores_and_recoveries_drop_the_checkpoints():
             client(survivor, "keyspace", "recover", "events")
 
         lost.kill()
-        wait_for("the plan", lambda: request(
-            survivor, "POST", "/cluster/recover", {"lost": [lost.name], "dry_run": True})[0] == 200)
+        await_plan(survivor, lost)
         with restarting_the_ttl(survivor, "default"):
             client(survivor, "cluster", "recover", "--lost", lost.name)

@@ -11,6 +11,7 @@ from harness import Cluster, equal, wait_for
 from spaces import (
     add_host,
     await_agreement,
+    await_plan,
     client,
     create,
     encrypted_node,
@@ -20,11 +21,6 @@ from spaces import (
     run_client,
     turn_auth_on,
 )
-
-
-def await_plan(node, *lost):
-    body = {"lost": [one.name for one in lost], "dry_run": True}
-    return wait_for("the plan", lambda: request(node, "POST", "/cluster/recover", body)[2].get("survivors"))
 
 
 def test_the_best_survivor_and_the_hosts_go_on():

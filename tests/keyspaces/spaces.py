@@ -78,6 +78,11 @@ def refused_start(node):
     return run_server(node, code=1)
 
 
+def await_plan(node, *lost):
+    body = {"lost": [one.name for one in lost], "dry_run": True}
+    return wait_for("the plan", lambda: request(node, "POST", "/cluster/recover", body)[2].get("survivors"))
+
+
 def salvage(node, file, name, *flags, code=0):
     return run_server(node, "--salvage", file, "--salvage-keyspace", name, *flags, code=code)
 
