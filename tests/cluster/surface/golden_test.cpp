@@ -259,7 +259,8 @@ void note_elsewhere(const GoldenFile& file, Recorded* recorded) {
     std::ifstream in(std::string(KVS_SOURCE_DIR) + "/tests/" + (*it)[3].str());
     const std::string text{std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>()};
     CAPTURE(it->str());
-    CHECK(contains(text, "\"" + (*it)[4].str() + "\""));
+    const std::string name = (*it)[4];
+    CHECK(contains(text, name.starts_with("test_") ? "def " + name + "(" : "\"" + name + "\""));
     (*recorded)[(*it)[1]].insert((*it)[2]);
   }
 }
