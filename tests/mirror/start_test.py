@@ -75,3 +75,15 @@ def test_the_end_of_a_chain_keeps_its_own_users():
             first.await_log("copying changes")
         assert "has writes that" in mirror("run", middle, end, *logins, code=5)
         ok(end[0], "GET", "/auth/users/own")
+
+
+def test_the_end_of_a_chain_keeps_its_own_users_with_auth_off():
+    with Cluster() as primary, Cluster() as middle, Cluster() as end:
+        turn_auth_on(end)
+        ok(end[0], "PUT", "/auth/users/own", {"password": "secret"})
+        copy_once(middle, end, *as_root(end, "to", "secret"))
+        ok(end[0], "PUT", "/auth", {"state": "off"})
+        put(primary, "key")
+        copy_once(primary, middle)
+        assert "has writes that" in mirror("run", middle, end, code=5)
+        ok(end[0], "GET", "/auth/users/own")

@@ -21,6 +21,11 @@ client::Result<bool> has_had_no_keys(Side& side) {
   return keys->data.empty();
 }
 
+// The rules of a source without auth would leave a secured target without its users.
+bool keeps_own_rules(const Side& source, const Side& target, const kv::Strings& prefixes) {
+  return !prefixes.empty() || (target.status().auth_on && !source.status().auth_on);
+}
+
 // Explains why the target needs --force.
 std::string other_data(const Side& source, const Side& target) {
   const kv::MirrorSide& status = target.status();
@@ -90,8 +95,7 @@ client::Result<kv::FollowStep> first_step(const Pairing& pairing, const RunOptio
   const auto& [action, source, target] = pairing;
   const kv::MirrorSide& its = source.status();
   const bool moves = action == Action::kMove;
-  // The rules of a source without auth would leave a secured target without its users.
-  const bool own_rules = !options.prefixes.empty() || (target.status().auth_on && !its.auth_on) ||
+  const bool own_rules = keeps_own_rules(source, target, options.prefixes) ||
                          (moves && target.status().peer.own_rules);
   const client::ClientOptions& given = options.to.client;
   if (its.auth_on && !own_rules && given.user.empty() && given.token.empty() &&
@@ -140,9 +144,11 @@ client::Result<bool> has_keys_after_fork(const Side& source, Side& standby) {
 
 client::Result<bool> has_only_empty_base(const Side& source, Side& standby) {
   const kv::MirrorSide& its = standby.status();
+  // A move resets the number of events, but keeps the leases and the rules until the next base.
+  const bool has_had_events = its.role != MirrorRole::kStandby || its.position.events != 0;
   const bool loses_rules =
-      its.peer.own_rules && its.peer.prefixes.empty() && source.status().auth_on;
-  if (!source.status().follows() || its.position.events != 0 || loses_rules) return false;
+      its.peer.own_rules && !keeps_own_rules(source, standby, its.peer.prefixes);
+  if (!source.status().follows() || has_had_events || loses_rules) return false;
   return has_had_no_keys(standby);
 }
 
