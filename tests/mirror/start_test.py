@@ -1,12 +1,25 @@
-"""Goal: the mirrors of a new chain can start in any order.
+"""Goal: the mirrors of a new chain can start in any order, and no start deletes users without --force.
 
 Method: real servers.  A relay refuses one request, as a source does whose base turns auth on meanwhile.
 """
 import itertools
 
-from harness import Cluster, equal
+from harness import Cluster, equal, wait_for
 from harness.relay import Relay
-from mirrors import Mirror, as_root, await_copy, await_equal, copy_once, keys, leases, mirror, ok, put, turn_auth_on
+from mirrors import (
+    Mirror,
+    as_root,
+    await_copy,
+    await_equal,
+    copy_once,
+    keys,
+    leases,
+    mirror,
+    ok,
+    put,
+    status,
+    turn_auth_on,
+)
 
 BODY = b'{"error":{"code":"unauthenticated","message":"the request has no user","retryable":false,"committed":"no"}}'
 REFUSAL = (b"HTTP/1.1 401 Unauthorized\r\nContent-Type: application/json\r\nConnection: close\r\n"
@@ -39,6 +52,18 @@ def test_the_end_of_a_chain_can_start_first():
         await_copy(middle, end)
         copy_once(primary, middle)
         await_equal(middle, end)
+        equal(keys(end), ["key"])
+
+
+def test_the_end_of_a_secured_chain_can_start_first():
+    with Cluster() as primary, Cluster() as middle, Cluster() as end:
+        for site in primary, middle, end:
+            turn_auth_on(site)
+        logins = [*as_root(primary, "from", "secret"), *as_root(end, "to", "secret"), "--allow-open-raft-port"]
+        copy_once(middle, end, *logins)
+        put(primary, "key")
+        copy_once(primary, middle, *logins)
+        copy_once(middle, end, *logins)
         equal(keys(end), ["key"])
 
 
@@ -87,3 +112,24 @@ def test_the_end_of_a_chain_keeps_its_own_users_with_auth_off():
         copy_once(primary, middle)
         assert "has writes that" in mirror("run", middle, end, code=5)
         ok(end[0], "GET", "/auth/users/own")
+
+
+def interrupt_first_copy(source, target, *flags):
+    def serve(link):
+        request = link.read_request()
+        for piece in [] if status(target)["role"] == "copying" else link.exchange(*request):
+            link.client.sendall(piece)
+    with Relay(source[0].http_port, serve) as relay, Mirror(relay.address, target, *flags):
+        wait_for("the start of the copy", lambda: status(target)["role"] == "copying")
+
+
+def test_an_unfinished_copy_of_prefixes_keeps_its_own_rules():
+    with Cluster() as source, Cluster() as target:
+        put(source, "a/key")
+        interrupt_first_copy(source, target, "--prefix=a/")
+        for path, body in ("/auth/users/own", {"password": "secret"}), ("/namespaces/own", {"keys_max": 9}):
+            ok(target[0], "PUT", path, body)
+            assert "own users and namespaces" in mirror("run", source, target, code=5)
+            ok(target[0], "DELETE", path)
+        copy_once(source, target)
+        equal(keys(target), ["a/key"])

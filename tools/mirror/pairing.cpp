@@ -1,5 +1,9 @@
 #include "mirror/pairing.hpp"
 
+#include <algorithm>
+
+#include <kvstore/sdk/text/json.hpp>
+
 #include <fmt/format.h>
 
 #include "common/process.hpp"
@@ -19,6 +23,24 @@ client::Result<bool> has_had_no_keys(Side& side) {
   const client::Result<kv::DataPage> keys = side.source().read_digests({});
   if (!keys) return keys.error();
   return keys->data.empty();
+}
+
+// Returns true unless it is known to have no namespaces, and no users other than root.
+client::Result<bool> has_rules(Side& side) {
+  client::Client& client = side.cluster().client();
+  const auto users = client.auth_json("GET", "/users");
+  const auto spaces = users ? client.namespaces_json("GET", "") : users;
+  if (!spaces) return spaces.error();
+  const auto field_of = [](const std::string& text, const char* name) {
+    auto document = sdk::parse_json<nlohmann::json>(text);
+    return document.is_object() ? document[name] : nlohmann::json();
+  };
+  const auto is_root = [](nlohmann::json& user) {
+    return user.is_object() && user["name"] == "root";
+  };
+  nlohmann::json list = field_of(*users, "users");
+  return !list.is_array() || !std::all_of(list.begin(), list.end(), is_root) ||
+         field_of(*spaces, "namespaces") != nlohmann::json::array();
 }
 
 // The rules of a source without auth would leave a secured target without its users.
@@ -112,10 +134,18 @@ client::Result<kv::FollowStep> first_step(const Pairing& pairing, const RunOptio
                     "the target first",
                     its.feature_level, target.status().feature_level));
   }
+  // An unfinished copy is replaced without --force, but it may have been meant to keep the rules.
+  const bool is_copying = target.status().role == MirrorRole::kCopying;
+  if (is_copying && target.status().peer.own_rules && !own_rules && !options.force) {
+    const client::Result<bool> loses_rules = has_rules(target);
+    if (!loses_rules) return loses_rules.error();
+    if (*loses_rules)
+      return refusal("this copy would replace the target's own users and namespaces",
+                     "mirror_diverged");
+  }
   kv::FollowStep step =
       kv::follow_step(its, target.status(), its.as_peer(options.prefixes, own_rules));
-  step.force = !moves && (options.force || action == Action::kDiverged ||
-                          target.status().role == MirrorRole::kCopying);
+  step.force = !moves && (options.force || action == Action::kDiverged || is_copying);
   // An etcd that was created again has the same id, so two copies need not have the same history.
   if (its.is_etcd && !step.lineage.empty()) step.lineage.back().time_ms = tools::unix_time_ms();
   return step;
@@ -143,12 +173,13 @@ client::Result<bool> has_keys_after_fork(const Side& source, Side& standby) {
 }
 
 client::Result<bool> has_only_empty_base(const Side& source, Side& standby) {
-  const kv::MirrorSide& its = standby.status();
-  // A move resets the number of events, but keeps the leases and the rules until the next base.
-  const bool has_had_events = its.role != MirrorRole::kStandby || its.position.events != 0;
-  const bool loses_rules =
-      its.peer.own_rules && !keeps_own_rules(source, standby, its.peer.prefixes);
-  if (!source.status().follows() || has_had_events || loses_rules) return false;
+  if (!source.status().follows()) return false;
+  const auto leases = standby.cluster().client().list_leases();
+  if (!leases) return leases.error();
+  const client::Result<bool> loses_rules =
+      keeps_own_rules(source, standby, standby.status().peer.prefixes) ? false : has_rules(standby);
+  if (!loses_rules) return loses_rules;
+  if (!leases->leases.empty() || *loses_rules) return false;
   return has_had_no_keys(standby);
 }
 
