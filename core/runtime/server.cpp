@@ -433,6 +433,7 @@ Status Server::read_snapshot(const std::function<Status(std::string_view)>& sink
   if (impl_->failed) return {impl_->damaged ? Code::kCorrupt : Code::kIo, "the node has failed"};
   if (const std::string& name = options_.salvaged_keyspace; !name.empty())
     return impl_->hosted.salvage(name, impl_->identity, sink);
+  impl_->hosted.warn_of_remote_keyspaces();
   if (impl_->replica.engine()->is_host_only())
     return invalid("this node is host-only, and has no replica of the keyspace 'default'");
   const auto view = impl_->replica.engine()->parts().state->open_view();

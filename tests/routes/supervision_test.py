@@ -53,11 +53,13 @@ def test_salvage_covers_only_the_default_keyspace():
         run(*admin, "keyspace", "create", "events", "--replicas=1")
         run(*admin, "member", "add", host.name, host.raft_address, "--host-only")
         host.wait_ready()
+        run(*admin, "keyspace", "create", "far", "--nodes", host.name)
         host.stop()
         node.stop()
         assert "host-only" in run(*host.command(), "--salvage", cluster.dir / "snapshot", code=1)
         next(node.data_dir.glob("replicas/*/state/CURRENT")).write_text("junk")
-        assert "omits the keyspace events" in run(*node.command(), "--salvage", cluster.dir / "snapshot")
+        said = run(*node.command(), "--salvage", cluster.dir / "snapshot")
+        assert "omits the keyspace events" in said and f"far: save it on {host.name}" in said, said
 
 
 def test_damage_has_its_own_exit_code_on_request():

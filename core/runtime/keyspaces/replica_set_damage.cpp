@@ -40,6 +40,18 @@ bool ReplicaSet::awaits_successor(raft::NodeId replica) {
   return waits;
 }
 
+void ReplicaSet::warn_of_remote_keyspaces() const {
+  const std::lock_guard lock(mutex_);
+  for (const Keyspace& keyspace : catalog_->keyspaces) {
+    std::set<std::string> nodes;
+    for (const ReplicaInfo& replica : keyspace.replicas) nodes.insert(replica.node_name);
+    if (nodes.contains(options_.name)) continue;
+    KVS_LOG(kWarn, "server",
+            "the snapshot omits the keyspace {0}: save it on {1} with --salvage-keyspace {0}",
+            keyspace.name, fmt::format("{}", fmt::join(nodes, " or ")));
+  }
+}
+
 Status ReplicaSet::salvage(const std::string& name, const Identity& identity,
                            const std::function<Status(Bytes)>& sink) {
   const HostingRecord& record = hosting_->record();
