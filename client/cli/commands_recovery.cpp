@@ -289,6 +289,8 @@ int run_member_rebuild(const Options& options, client::Client& client, Io& io) {
   const auto list = client.list_keyspaces();
   if (!list) return fail(options, io, list.error());
   if (options.format == Format::kTable) print_rebuild(options.node_id, *plan, *list, io);
+  if (plan->replaces && !plan->without_quorum.empty() && !options.force)
+    io.err << "This needs --force. Use it only if the old disk cannot come back.\n";
   if (options.dry_run) return end_dry_run(options, io, plan->json);
   if (options.format == Format::kTable && plan->replaces)
     io.out << "If you interrupt this command, repeat it to finish." << std::endl;

@@ -172,7 +172,9 @@ Supervisor::Advice Controller::advice() const {
                                  ctx_.identity().name, wire::kHowToEmpty),
           .reverted = fmt::format("remove it, empty its data directory and add it again{}",
                                   wire::kHowToEmpty),
-          .lost_quorum = "'Recovering from a lost quorum' in docs/disaster-recovery.md"};
+          .lost_quorum =
+              "'Recovering from a lost quorum' in docs/disaster-recovery.md, which uses "
+              "'kvstore-client cluster recover'"};
 }
 
 std::string Controller::delay_of(const MemberInfo& member) const {

@@ -44,6 +44,7 @@ def test_the_best_survivor_and_the_hosts_go_on():
         host.start()
         equal(len(await_plan(behind, *lost)), 2)
         assert "node3,node4" in client(behind, "cluster", "recover", code=5)
+        wait_for("the advice", lambda: b"'kvstore-client cluster recover'" in behind.http("GET", "/health")[1])
         assert "not lost" in client(behind, "cluster", "recover", "--lost=node2,node3,node4", code=5)
         equal(refusal(ahead, "POST", "/cluster/recover", {"lost": ["node9"]}), (404, "not_a_member"))
         equal(refusal(host, "POST", "/cluster/recover", {}), (421, "not_hosted"))
@@ -52,6 +53,7 @@ def test_the_best_survivor_and_the_hosts_go_on():
         assert "the data of node2" in said and "no quorum: shared" in said, said
         equal(refusal(ahead, "GET", "/kv/k", headers={"X-Kvstore-Cluster": before["cluster_id"]})[1], "wrong_cluster")
         equal(refusal(behind, "GET", f"/kv/k?revision={before['revision']}"), (410, "compacted"))
+        wait_for("the advice", lambda: "Let node3, node4 join first" in ok(ahead, "GET", "/keyspaces/shared").get("problem", ""))
         for node in lost:
             node.start()
             wait_for("the old disk to stop", lambda node=node: b"was removed" in node.http("GET", "/health")[1])

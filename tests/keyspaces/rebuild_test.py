@@ -5,7 +5,7 @@ Method: real servers lose their data directories.
 import shutil
 
 from harness import Cluster, equal, wait_for
-from spaces import add_host, await_agreement, client, create, nodes_of, ok, refusal, request
+from spaces import add_host, await_agreement, client, create, nodes_of, ok, refusal, request, run_client
 
 
 def wipe(node, peer):
@@ -26,7 +26,8 @@ def test_a_voter_is_rebuilt():
         wait_for("the outage", lambda: "node3 (unreachable)" in client(first, "keyspace", "get", "events"))
         equal(refusal(first, "POST", "/cluster/rebuild", {"node_id": victim.name, "force": True}), (409, "no_contact"))
         wipe(victim, first)
-        assert "of their data: pair" in client(first, "member", "rebuild", victim.name, "--dry-run")
+        plan = run_client(first, "member", "rebuild", victim.name, "--dry-run")
+        assert "of their data: pair" in plan.stdout and "needs --force" in plan.stderr, plan
         assert "have no quorum: pair" in client(first, "member", "rebuild", victim.name, code=5)
         assert "keyspace recover pair" in client(first, "member", "rebuild", victim.name, "--force", code=5)
         await_agreement(victim, "events")
@@ -82,6 +83,45 @@ def test_a_leaving_voter_can_keep_the_quorum():
         client(first, "member", "rebuild", victim.name)
         equal(nodes_of(first, "events"), [first.name, victim.name])
         equal(ok(victim, "GET", "/keyspaces/events/kv/k?raw"), b"v")
+
+
+def test_a_removed_voter_does_not_keep_the_quorum():
+    with Cluster() as cluster:
+        first, hosts = cluster[0], [add_host(cluster) for _ in range(5)]
+        victim, lost, *absent = hosts
+        create(first, "events", nodes=[node.name for node in hosts])
+        await_agreement(victim, "events")
+        for node in absent:
+            node.kill()
+        await_no_leader(first, "events")
+        catalogs = {node: (node.data_dir / "keyspaces").read_bytes() for node in hosts}
+
+        def await_catalog(node):
+            wait_for("the catalog", lambda: (node.data_dir / "keyspaces").read_bytes() != catalogs[node])
+
+        # The group gets its quorum back only after `default` has stopped, so the catalog keeps all five.
+        client(first, "keyspace", "update", "events", "--replicas=3")
+        states = {one["node_id"]: one["state"] for one in ok(first, "GET", "/keyspaces/events")["replicas"]}
+        behind, = (node for node in absent if states[node.name] != "leaving")
+        for node in victim, lost:
+            await_catalog(node)
+        lost.kill()
+        behind.restart()
+        await_catalog(behind)
+        first.kill()
+        lost.start()
+        for node in victim, lost, behind:
+            wait_for("the removals", lambda node=node: len(
+                request(node, "GET", "/keyspaces/events/cluster/status")[2].get("members", [])) == 3)
+        for node in victim, lost, behind:
+            node.kill()
+        shutil.rmtree(lost.data_dir / "replicas")
+        for node in first, lost, *absent:
+            node.restart()
+        wait_for("the survivors", lambda: [one["state"] for one in ok(first, "GET", "/keyspaces/events")["replicas"]
+                                           if one["node_id"] in (lost.name, behind.name)] == ["lost", "voter"])
+        wipe(victim, first)
+        assert "have no quorum: events" in client(first, "member", "rebuild", victim.name, code=5)
 
 
 def test_the_absent_target_of_a_move_costs_no_quorum():

@@ -50,6 +50,14 @@ std::string replacement_advice(const Keyspace& keyspace, const std::string& node
   return has_free_node ? fmt::format("run '{}'", move) : "add a node, and move it there";
 }
 
+// A recovery places replicas only on members, so the nodes that are expected should join first.
+std::string admission_advice(const Membership& members) {
+  std::vector<std::string> names;
+  for (const Admission& node : members.admissions()) names.push_back(node.name);
+  if (names.empty()) return "";
+  return fmt::format(". Let {} join first, or it may get fewer replicas", fmt::join(names, ", "));
+}
+
 // Says how to do without the new replica on this node.
 std::string withdrawal_advice(const Keyspace& keyspace, const std::string& node,
                               const std::set<std::string>& voters) {
@@ -211,6 +219,17 @@ bool Survey::can_spare(const Keyspace& keyspace, const std::string& node,
   return std::cmp_greater(2 * others, voters.size());
 }
 
+bool Survey::has_left(const Keyspace& keyspace, const ReplicaInfo& replica) const {
+  const Replica* newest = nullptr;
+  for (const ReplicaInfo& other : keyspace.replicas) {
+    if (is_survivor(other) &&
+        (newest == nullptr || newest->progress.last < progress_of(other.id)->last))
+      newest = &replicas_.at(other.id);
+  }
+  return replica.leaving && newest != nullptr && !newest->voters.empty() &&
+         !newest->voters.contains(replica.node_name);
+}
+
 bool Survey::has_lost_quorum(const Keyspace& keyspace, const Membership& members) const {
   if (has_leader(keyspace) || find_silent(keyspace, members) != nullptr) return false;
   std::set<std::string> lost;  // a node never has two voters
@@ -327,7 +346,7 @@ std::string Survey::damage_of(const Keyspace& keyspace, const ReplicaInfo& repli
 std::string Survey::problem_of(const Keyspace& keyspace, const Catalog& catalog,
                                const Membership& members) const {
   std::string problem = has_lost_quorum(keyspace, members)
-                            ? quorum_loss(keyspace, catalog).message()
+                            ? quorum_loss(keyspace, catalog).message() + admission_advice(members)
                             : outage_of(keyspace, members);
   for (const ReplicaInfo& replica : keyspace.replicas) {
     const std::string damage = damage_of(keyspace, replica, members);

@@ -62,6 +62,8 @@ class Survey {
   // Returns true if the keyspace has a leader that is known not to need the vote of this node.
   bool can_spare(const Keyspace& keyspace, const std::string& node,
                  const Membership& members) const;
+  // Returns true if the newest log has removed this leaving replica, which may not know that.
+  bool has_left(const Keyspace& keyspace, const ReplicaInfo& replica) const;
 
  private:
   struct Replica {
