@@ -127,9 +127,10 @@ def test_an_unfinished_copy_of_prefixes_keeps_its_own_rules():
     with Cluster() as source, Cluster() as target:
         put(source, "a/key")
         interrupt_first_copy(source, target, "--prefix=a/")
-        for path, body in ("/auth/users/own", {"password": "secret"}), ("/namespaces/own", {"keys_max": 9}):
+        rules = {"/auth/users/own": {"password": "secret"}, "/auth/roles/own": {}, "/namespaces/own": {"keys_max": 9}}
+        for path, body in rules.items():
             ok(target[0], "PUT", path, body)
-            assert "own users and namespaces" in mirror("run", source, target, code=5)
+            assert "own users, roles and namespaces" in mirror("run", source, target, code=5)
             ok(target[0], "DELETE", path)
         copy_once(source, target)
         equal(keys(target), ["a/key"])

@@ -25,22 +25,24 @@ client::Result<bool> has_had_no_keys(Side& side) {
   return keys->data.empty();
 }
 
-// Returns true unless it is known to have no namespaces, and no users other than root.
+// Returns true if the list with this name is empty, apart from the user or the role root.
+bool has_only_root(const std::string& response, const std::string& name) {
+  auto document = sdk::parse_json<nlohmann::json>(response);
+  if (!document.is_object() || !document[name].is_array()) return false;
+  return std::all_of(document[name].begin(), document[name].end(),
+                     [](nlohmann::json& one) { return one.is_object() && one["name"] == "root"; });
+}
+
+// Returns true if it has namespaces, service keys, or users or roles other than root.
 client::Result<bool> has_rules(Side& side) {
   client::Client& client = side.cluster().client();
-  const auto users = client.auth_json("GET", "/users");
-  const auto spaces = users ? client.namespaces_json("GET", "") : users;
-  if (!spaces) return spaces.error();
-  const auto field_of = [](const std::string& text, const char* name) {
-    auto document = sdk::parse_json<nlohmann::json>(text);
-    return document.is_object() ? document[name] : nlohmann::json();
-  };
-  const auto is_root = [](nlohmann::json& user) {
-    return user.is_object() && user["name"] == "root";
-  };
-  nlohmann::json list = field_of(*users, "users");
-  return !list.is_array() || !std::all_of(list.begin(), list.end(), is_root) ||
-         field_of(*spaces, "namespaces") != nlohmann::json::array();
+  for (const std::string name : {"namespaces", "keys", "users", "roles"}) {
+    const auto list = name == "namespaces" ? client.namespaces_json("GET", "")
+                                           : client.auth_json("GET", "/" + name);
+    if (!list) return list.error();
+    if (!has_only_root(*list, name)) return true;
+  }
+  return false;
 }
 
 // The rules of a source without auth would leave a secured target without its users.
@@ -140,7 +142,7 @@ client::Result<kv::FollowStep> first_step(const Pairing& pairing, const RunOptio
     const client::Result<bool> loses_rules = has_rules(target);
     if (!loses_rules) return loses_rules.error();
     if (*loses_rules)
-      return refusal("this copy would replace the target's own users and namespaces",
+      return refusal("this copy would replace the target's own users, roles and namespaces",
                      "mirror_diverged");
   }
   kv::FollowStep step =
