@@ -59,7 +59,7 @@ def test_salvage_covers_only_the_default_keyspace():
         assert "host-only" in run(*host.command(), "--salvage", cluster.dir / "snapshot", code=1)
         next(node.data_dir.glob("replicas/*/state/CURRENT")).write_text("junk")
         said = run(*node.command(), "--salvage", cluster.dir / "snapshot")
-        assert "omits the keyspace events" in said and f"far: save it on {host.name}" in said, said
+        assert "omits the keyspace events" in said and f"omits the keyspace far on {host.name}" in said, said
 
 
 def test_damage_has_its_own_exit_code_on_request():

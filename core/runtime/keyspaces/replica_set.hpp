@@ -56,7 +56,7 @@ class ReplicaSet final : public ReplicaEvents, private HostingPort {
   Status open();
   // Starts the replicas that are on disk, and then the thread.
   Status start(const Identity& identity);
-  // For a salvage of `default`: names the keyspaces that only other nodes have, and those nodes.
+  // For a salvage of `default`: names the keyspaces that other nodes have, and those nodes.
   void warn_of_remote_keyspaces() const;
   // Instead of start(): delivers a snapshot of one replica, with its whole log.
   Status salvage(const std::string& name, const Identity& identity,
