@@ -124,6 +124,31 @@ def test_a_removed_voter_does_not_keep_the_quorum():
         assert "have no quorum: events" in client(first, "member", "rebuild", victim.name, code=5)
 
 
+def test_lost_voters_count_although_no_survivor_has_seen_them():
+    with Cluster() as cluster:
+        first, (victim, *others) = cluster[0], [add_host(cluster) for _ in range(7)]
+        behind, origins, targets = others[:2], others[2:4], others[4:]
+        create(first, "events", nodes=[node.name for node in (victim, *behind, *origins)])
+        await_agreement(victim, "events")
+        for node in behind:
+            node.kill()
+        for origin, target in zip(origins, targets, strict=True):
+            client(first, "keyspace", "move", "events", origin.name, target.name)
+            wait_for("the move", lambda origin=origin: origin.name not in nodes_of(first, "events"))
+        for node in victim, *targets:
+            node.kill()
+        for node in behind:
+            node.restart()
+        client(first, "keyspace", "update", "events", "--replicas=3")
+        for node in targets:
+            shutil.rmtree(node.data_dir / "replicas")
+            node.restart()
+        wait_for("the survivors", lambda: [
+            one["state"] for one in ok(first, "GET", "/keyspaces/events")["replicas"]].count("voter") == 2)
+        wipe(victim, first)
+        assert "have no quorum: events" in client(first, "member", "rebuild", victim.name, code=5)
+
+
 def test_the_absent_target_of_a_move_costs_no_quorum():
     with Cluster() as cluster:
         first, (origin, victim, target) = cluster[0], [add_host(cluster) for _ in range(3)]

@@ -39,8 +39,9 @@ bool has_quorum_without(raft::NodeId node, const Keyspace& keyspace, const Membe
   std::set<std::string> possible_voters;  // a node never has two
   for (const ReplicaInfo& replica : keyspace.replicas) {
     if (replica.node == node && survey.can_spare(keyspace, replica.node_name, members)) return true;
-    if (survey.has_left(keyspace, replica)) continue;
     const std::string state = survey.state_of(replica, members);
+    // A lost replica still counts, because the remaining logs may have missed that it joined.
+    if (state == "voter" && survey.has_left(keyspace, replica)) continue;
     if (state != "joining") possible_voters.insert(replica.node_name);
     if (state == "voter" && replica.node != node) ++working;
   }
