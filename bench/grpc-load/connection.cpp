@@ -172,7 +172,7 @@ void Connection::receive() {
     if (!size) return close();
     check_http2(nghttp2_session_mem_recv(session_, buffer, *size));
     has_input_ = *size != 0 && socket_->has_buffered_input();
-    if (!has_input_) return;
+    if (!has_input_ && *size != SSL3_RT_MAX_PLAIN_LENGTH) return;
     total += *size;
   }
 }

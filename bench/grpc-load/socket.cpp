@@ -13,8 +13,6 @@
 namespace kvstore::bench {
 namespace {
 
-constexpr size_t kReadAheadBytes = 256 << 10;
-
 void check_tls(bool succeeded, const std::string& what) {
   if (!succeeded)
     throw std::runtime_error(what + ": " + ERR_error_string(ERR_get_error(), nullptr));
@@ -36,8 +34,8 @@ std::shared_ptr<SSL_CTX> load_tls(const std::string& dir) {
   check_tls(SSL_CTX_set_alpn_protos(tls, protocols, sizeof protocols) == 0, "ALPN");
   SSL_CTX_set_verify(tls, SSL_VERIFY_PEER, nullptr);
   SSL_CTX_set_mode(tls, SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+  // A larger buffer would be slower: OpenSSL 3.0 moves all that is left in it for each record.
   SSL_CTX_set_read_ahead(tls, 1);
-  SSL_CTX_set_default_read_buffer_len(tls, kReadAheadBytes);
   return owner;
 }
 
