@@ -108,7 +108,7 @@ struct Prefetch {
   size_t pairs_max;
   uint64_t bytes_max;
 };
-constexpr Prefetch kScanPrefetch{128, 128, 64 << 10};
+constexpr Prefetch kScanPrefetch{16, 128, 64 << 10};
 constexpr Prefetch kCursorPrefetch{2, 64, 64 << 10};  // a caller that seeks often needs few pairs
 
 class StateView final : public kv::View {

@@ -1,5 +1,8 @@
 #include "kv/read/versions.hpp"
 
+#include <algorithm>
+#include <utility>
+
 #include <fmt/format.h>
 
 #include "kv/records/history.hpp"
@@ -56,6 +59,109 @@ class DeletedKeys {
   std::string key_;
   bool reverse_ = false;
   bool end_ = false;
+};
+
+uint64_t inline_bytes(const Record& record) {
+  return record.in_parts() ? 0 : record.value_bytes;
+}
+
+// Decides whether a walk scans the newest values.  Those of keys that have changed are read in
+// vain.  But without them, each other key needs a lookup, which costs about twice as much.
+class ValueChoice {
+ public:
+  bool skips_values() const { return skips_values_; }
+  // Returns true if this key changes the decision.
+  bool add(const Record& newest, uint64_t at) {
+    const bool is_waste = newest.mod_revision > at && inline_bytes(newest) >= kLargeValueBytes;
+    score_ = std::clamp(score_ + (is_waste ? 1 : -2), 0, kScoreMax);
+    if (score_ != (skips_values_ ? 0 : kScoreMax)) return false;
+    skips_values_ = !skips_values_;
+    return true;
+  }
+
+ private:
+  static constexpr uint64_t kLargeValueBytes = 256;
+  static constexpr int kScoreMax = 12;  // each change of the decision costs a new scan
+
+  int score_ = 0;
+  bool skips_values_ = false;
+};
+
+// Merges the existing keys with the deleted ones.  See walk_versions().
+class VersionWalk {
+ public:
+  VersionWalk(View* view, uint64_t at, uint32_t flags, FunctionRef<bool(const WalkedKey&)> visit)
+      : view_(*view), at_(at), flags_(flags), visit_(visit), versions_(view) {}
+
+  Status run(KeyInterval rest, uint64_t expected) {
+    status_ = deleted_.open(view_, rest, has(kOpReverse));
+    while (is_wanted() && scan_existing(&rest, &expected)) {
+    }
+    while (is_wanted() && !deleted_.at_end()) take(deleted_.key(), nullptr);
+    return status_;
+  }
+
+ private:
+  bool has(uint32_t flag) const { return (flags_ & flag) != 0; }
+  bool is_wanted() const { return wants_more_ && status_.ok(); }
+
+  // Returns true if it has stopped because the rest needs another kind of scan.
+  bool scan_existing(KeyInterval* rest, uint64_t* expected) {
+    bool has_switched = false;
+    const auto take_existing = [&](Bytes key, const Record& newest) {
+      while (is_wanted() && !deleted_.at_end() &&
+             (has(kOpReverse) ? deleted_.key() > key : deleted_.key() < key))
+        take(deleted_.key(), nullptr);
+      if (is_wanted()) take(key, &newest);
+      if (*expected > 1) --*expected;
+      has_switched = !has(kOpKeysOnly) && choice_.add(newest, at_);
+      if (has_switched && has(kOpReverse)) rest->upper = key;
+      if (has_switched && !has(kOpReverse)) rest->lower = std::string(key) + '\0';
+      return is_wanted() && !has_switched;
+    };
+    const uint32_t flags = flags_ | (choice_.skips_values() ? kOpKeysOnly : 0);
+    Status scanned = scan_records(view_, *rest, flags, *expected, take_existing);
+    if (!scanned.ok()) status_ = std::move(scanned);
+    return has_switched && !rest->empty();
+  }
+
+  // `newest`: null for a key that does not exist now.
+  void take(Bytes key, const Record* newest) {
+    const uint64_t read_before = versions_.read_bytes();
+    // A store may read the values that a scan skips.
+    const uint64_t newest_bytes = newest == nullptr || has(kOpKeysOnly) ? 0 : inline_bytes(*newest);
+    const auto deliver = [&](const Record* version) {
+      const uint64_t searched_bytes = versions_.read_bytes() - read_before;
+      wants_more_ = visit_({key, version, key.size() + newest_bytes + searched_bytes});
+    };
+    const bool was_deleted = !deleted_.at_end() && deleted_.key() == key;
+    status_ = find(key, newest, was_deleted, [&](const Record& version) { deliver(&version); });
+    if (status_.code() == Code::kNotFound) {
+      status_ = Status();
+      deliver(nullptr);
+    }
+    if (was_deleted && is_wanted()) status_ = deleted_.next();
+  }
+
+  Status find(Bytes key, const Record* newest, bool was_deleted, VersionFinder::Visit visit) {
+    if (newest == nullptr || newest->create_revision > at_)
+      return was_deleted ? versions_.find_deleted(key, at_, visit) : Status(Code::kNotFound);
+    if (newest->mod_revision > at_ && !has(kOpCountOnly))
+      return versions_.find_older(key, *newest, at_, visit);
+    if (choice_.skips_values()) return versions_.find(key, at_, visit);
+    visit(*newest);
+    return Status();
+  }
+
+  View& view_;
+  const uint64_t at_;
+  const uint32_t flags_;
+  const FunctionRef<bool(const WalkedKey&)> visit_;
+  VersionFinder versions_;
+  DeletedKeys deleted_;
+  ValueChoice choice_;
+  Status status_;
+  bool wants_more_ = true;
 };
 
 }  // namespace
@@ -192,50 +298,7 @@ Status scan_records(View& view, const KeyInterval& interval, uint32_t flags, uin
 
 Status walk_versions(View& view, const KeyInterval& interval, uint64_t at, uint32_t flags,
                      uint64_t expected, FunctionRef<bool(const WalkedKey&)> visit) {
-  if (interval.empty()) return Status();
-  const bool reverse = (flags & kOpReverse) != 0, only_counts = (flags & kOpCountOnly) != 0;
-  DeletedKeys deleted;
-  if (Status s = deleted.open(view, interval, reverse); !s.ok()) return s;
-  VersionFinder versions(&view);
-  bool wanted = true;
-  // `newest`: null for a key that does not exist now.
-  const auto take = [&](Bytes key, const Record* newest) {
-    const uint64_t read_before = versions.read_bytes();
-    const uint64_t newest_bytes = key.size() + (newest != nullptr ? newest->value.size() : 0);
-    const auto deliver = [&](const Record& version) {
-      wanted = visit({key, &version, newest_bytes + versions.read_bytes() - read_before});
-    };
-    const bool was_deleted = !deleted.at_end() && deleted.key() == key;
-    Status found(Code::kNotFound);
-    if (newest != nullptr && (only_counts ? newest->create_revision : newest->mod_revision) <= at) {
-      deliver(*newest);
-      found = Status();
-    } else if (newest != nullptr && newest->create_revision <= at) {
-      found = versions.find_older(key, *newest, at, deliver);
-    } else if (was_deleted) {
-      found = versions.find_deleted(key, at, deliver);
-    }
-    if (found.code() == Code::kNotFound)
-      wanted = visit({key, nullptr, newest_bytes + versions.read_bytes() - read_before});
-    else if (!found.ok())
-      return found;
-    return was_deleted && wanted ? deleted.next() : Status();
-  };
-  const auto comes_first = [&](Bytes key) {
-    return !deleted.at_end() && (reverse ? deleted.key() > key : deleted.key() < key);
-  };
-  Status record_status;
-  const auto take_existing = [&](Bytes key, const Record& newest) {
-    while (wanted && record_status.ok() && comes_first(key))
-      record_status = take(deleted.key(), nullptr);
-    if (wanted && record_status.ok()) record_status = take(key, &newest);
-    return wanted && record_status.ok();
-  };
-  const Status scanned = scan_records(view, interval, flags, expected, take_existing);
-  if (!scanned.ok()) return scanned;
-  while (wanted && record_status.ok() && !deleted.at_end())
-    record_status = take(deleted.key(), nullptr);
-  return record_status;
+  return interval.empty() ? Status() : VersionWalk(&view, at, flags, visit).run(interval, expected);
 }
 
 }  // namespace kvstore::kv

@@ -1,39 +1,95 @@
 // Goal: a search finds the version of any revision, with few reads.
-// Method: chosen and random histories of one key, with and without hints.
+// Method: chosen and random histories of one key, with and without hints; pages of changed keys.
 #include "kv/read/versions.hpp"
 
+#include <algorithm>
 #include <map>
 #include <random>
 
 #include "kv/records/version_hints.hpp"
 #include "kv/watch/change_reader.hpp"
+#include "support/paging.hpp"
 #include "value_at.hpp"
 
 namespace kvstore::kv::test::versions_test {
 
+namespace {
+
+// Counts the changes that are read, and the values that are scanned.
+class CountingView final : public View {
+ public:
+  explicit CountingView(std::unique_ptr<View> view) : view_(std::move(view)) {}
+  Result<AppliedMark> applied() override { return view_->applied(); }
+  Status get(uint32_t table, Bytes key, const GetSink& sink) override {
+    reads += table == kTableChanges ? 1 : 0;
+    return view_->get(table, key, sink);
+  }
+  Status scan(const ScanOptions& options, const ScanSink& sink) override {
+    return view_->scan(options, [&](Bytes key, Bytes value) {
+      ++scanned_values;
+      return sink(key, value);
+    });
+  }
+  Status scan_heads(const ScanOptions& options, const HeadScanSink& sink) override {
+    return view_->scan_heads(options, sink);
+  }
+  Result<std::unique_ptr<Cursor>> cursor(const ScanOptions& options) override {
+    return view_->cursor(options);
+  }
+  const VersionHints* hints() const override { return view_->hints(); }
+  int reads = 0, scanned_values = 0;
+
+ private:
+  std::unique_ptr<View> view_;
+};
+
+}  // namespace
+
+TEST_CASE("an old page skips the newest values where most keys have changed") {
+  Machine m;
+  SUBCASE("with heads that have the revisions") {
+    m.store.head_bytes = 48;
+  }
+  SUBCASE("with shorter ones") {
+    m.store.head_bytes = 2;
+  }
+  std::vector<Op> creates, changes;
+  std::vector<std::string> expected;
+  for (int i = 1000; i < 1600; i++) {
+    const std::string key = std::to_string(i), value = key + std::string(1000, 'o');
+    const bool is_late = i % 37 == 0, is_in_changed_run = i / 100 % 2 == 0;
+    if (!is_late) creates.push_back(put(key, value));
+    if (!is_late) expected.push_back(key + value);
+    if (i % 13 == 0) {
+      changes.push_back(del(key));
+    } else if (is_late || is_in_changed_run != (i % 10 == 0)) {
+      changes.push_back(put(key, std::string(1000, 'n')));
+    }
+  }
+  m.apply(creates);
+  m.apply(changes);
+  for (const uint32_t flags : {0u, kOpReverse}) {
+    for (const uint64_t limit : {0u, 12u, 13u, 150u}) {
+      CountingView view(m.store.open_view().value());
+      std::vector<std::string> found;
+      Range rest = all();
+      for (bool more = true; more;) {
+        auto page = scan_items(view, 1, rest, flags, limit, UINT64_MAX, [&](const ItemView& item) {
+          found.push_back(std::string(item.key).append(item.value));
+          return true;
+        });
+        REQUIRE(page);
+        more = page->more;
+        if (more) rest = continue_range(rest, page->cursor, flags != 0);
+      }
+      CHECK((found == expected));
+      if (limit == 0) CHECK((view.scanned_values > 250 && view.scanned_values < 350));
+    }
+    std::ranges::reverse(expected);
+  }
+}
+
 TEST_CASE("every version of a key is found with few reads") {
-  // Counts the changes that are read.
-  class CountingView final : public View {
-   public:
-    explicit CountingView(std::unique_ptr<View> view) : view_(std::move(view)) {}
-    Result<AppliedMark> applied() override { return view_->applied(); }
-    Status get(uint32_t table, Bytes key, const GetSink& sink) override {
-      reads += table == kTableChanges ? 1 : 0;
-      return view_->get(table, key, sink);
-    }
-    Status scan(const ScanOptions& options, const ScanSink& sink) override {
-      return view_->scan(options, sink);
-    }
-    Result<std::unique_ptr<Cursor>> cursor(const ScanOptions& options) override {
-      return view_->cursor(options);
-    }
-    const VersionHints* hints() const override { return view_->hints(); }
-    int reads = 0;
-
-   private:
-    std::unique_ptr<View> view_;
-  };
-
   constexpr uint64_t kVersions = 2000;
   int reads_max = 2 * 11;  // 2 log2(kVersions)
   VersionHints hints, few_hints(1024);
