@@ -87,16 +87,26 @@ Status Batch::take_stored(Slot* slot, Bytes bytes) {
   return Status();
 }
 
-Result<uint32_t> Batch::adopt(Bytes key, Bytes stored) {
+Result<uint32_t> Batch::adopt(Bytes key, uint64_t* stored_bytes) {
   const uint32_t number = add_key(key, true);
   Slot& slot = slots_[number];
-  if (slot.present && !slot.pristine) return number;  // already has the written record
-  slot.present = slot.pristine = true;
-  slot.deferred = slot.has_head = false;
-  slot.stored.assign(stored);
-  auto record = decode_record_of(slot.key, slot.stored);
-  if (!record) return record.status();
-  slot.record = *record;
+  Status status(Code::kNotFound);
+  const auto take = [&](size_t, bool found, const Head& head) {
+    if (!found) return;
+    status = Status();
+    *stored_bytes += head.bytes.size() + head.missing;
+    if (slot.present && !slot.pristine) return;  // already has the written record
+    slot.present = slot.pristine = true;
+    slot.deferred = slot.has_head = false;
+    if (head.missing != 0) return void(take_head(&slot, head));
+    slot.stored.assign(head.bytes);
+    const Result<Record> record = decode_record_of(slot.key, slot.stored);
+    status = record.status();
+    if (record) slot.record = *record;
+  };
+  if (Status s = store_->get_heads(kTableUser, std::span(&key, 1), take); !s.ok()) return s;
+  if (status.ok() && !slot.has_head) status = load(number);
+  if (!status.ok()) return status;
   return number;
 }
 

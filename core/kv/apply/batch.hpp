@@ -56,9 +56,9 @@ class Batch {
   // Reads all slots from the store, in one call.  Large values may stay deferred.
   Status fetch();
 
-  // Returns a slot for a key that may not appear in any command.  `stored` is its record in the
-  // store after a flush.  The key must outlive the slots.
-  Result<uint32_t> adopt(Bytes key, Bytes stored);
+  // Returns a slot for a key that may not appear in any command, or NOT_FOUND.  Adds the size of
+  // its record to *stored_bytes.  Call it after a flush.  The key must outlive the slots.
+  Result<uint32_t> adopt(Bytes key, uint64_t* stored_bytes);
 
   // Stores `text` and returns a view that is valid until the next begin().
   Bytes keep(std::string text) {

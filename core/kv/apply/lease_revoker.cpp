@@ -92,14 +92,10 @@ Status LeaseRevoker::take_keys(uint64_t id, Chunk* chunk, bool* all) {
 }
 
 Status LeaseRevoker::take_key(uint64_t id, const std::string& key, Chunk* chunk) {
-  auto view = batch_.view();
-  if (!view) return view.status();
-  Result<uint32_t> slot = Status(Code::kCorrupt, "a key attached to a lease does not exist");
-  Status read = (*view)->get(kTableUser, key, [&](Bytes stored) {
-    slot = batch_.adopt(key, stored);
-    chunk->bytes += key.size() + stored.size();
-  });
-  if (!read.ok() && read.code() != Code::kNotFound) return read;
+  chunk->bytes += key.size();
+  const Result<uint32_t> slot = batch_.adopt(key, &chunk->bytes);
+  if (slot.status().code() == Code::kNotFound)
+    return Status(Code::kCorrupt, "a key attached to a lease does not exist");
   if (!slot) return slot.status();
   if (batch_.slot(*slot).record.lease != id)
     return Status(Code::kCorrupt,

@@ -57,6 +57,30 @@ TEST_CASE("ending a lease deletes its keys in one revision and keeps their histo
   CHECK(m.apply(LeaseEnd{{{7, 0}}}).code == Code::kNotFound);
 }
 
+TEST_CASE("ending a lease moves large values into the history without copying them") {
+  Machine m;
+  bool has_whole_heads = true;
+  SUBCASE("with heads that have the revisions") {
+    m.store.head_bytes = 48;
+  }
+  SUBCASE("with shorter ones") {
+    m.store.head_bytes = 2;
+    has_whole_heads = false;
+  }
+  grant(m, 7);
+  const std::string value(1000, 'v');
+  m.apply({put_leased("a", value, 7), put_leased("b", "small", 7)});
+  size_t largest = 0;
+  m.store.on_write = [&](std::span<const WriteOp> ops, const AppliedMark&) {
+    for (const WriteOp& op : ops) largest = std::max(largest, op.value.size());
+  };
+  CHECK(m.apply(LeaseEnd{{{7, 0}}}).ops.at(0).count == 2);
+  CHECK((largest < value.size()) == has_whole_heads);
+  CHECK(past_value(m, "a", 1) == value);
+  CHECK(past_value(m, "b", 1) == "small");
+  CHECK(m.table_size(kTableUser) == 0);
+}
+
 TEST_CASE("a lease that ends leaves the other keys of its batch alone") {
   Machine m;
   grant(m, 7);
