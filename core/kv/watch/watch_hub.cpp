@@ -187,33 +187,29 @@ Status WatchHub::run_live() {
   scan.table = kTableChanges;
   scan.lower = change_key({live_, 0});
   scan.upper = change_key({revisions->current + 1, 0});
-  auto cursor = (*view)->cursor(scan);
-  if (!cursor) return cursor.status();
   ChangeLoader loader(view->get());
   uint64_t at = 0;
-  uint64_t scanned_bytes = 0;
+  uint64_t scanned = 0, scanned_bytes = 0;
   uint64_t next = revisions->current + 1;
   Status status;
-  for (uint64_t scanned = 0;; ++scanned) {
-    Result<bool> moved = (*cursor)->next();
-    if (!moved) status = moved.status();
-    if (!moved || !*moved) break;
-    auto position = parse_change_key((*cursor)->key());
-    auto change = decode_change((*cursor)->value());
-    status = !position ? position.status() : change.status();
-    if (!status.ok()) break;
+  const auto take = [&](Bytes key, const Head& head) {
+    const Result<ChangePosition> position = parse_change_key(key);
+    status = position.status();
+    if (!position) return false;
     if (position->revision != at) {
       const bool full = scanned >= kScannedMax || scanned_bytes >= kScannedBytesMax ||
                         collected_ >= kSharedMax || collected_bytes_ >= limits_.batch_bytes;
       if (full) next = position->revision;
-      if (full) break;
+      if (full) return false;
       at = position->revision;
       revision_shared_ = revision_changes_ = revision_bytes_ = 0;
     }
-    scanned_bytes += (*cursor)->value().size();
-    status = collect(*position, *change, &loader);
-    if (!status.ok()) break;
-  }
+    ++scanned;
+    scanned_bytes += head.bytes.size() + head.missing;
+    status = collect(**view, *position, head, &loader);
+    return status.ok();
+  };
+  if (Status s = (*view)->scan_heads(scan, take); !s.ok()) status = std::move(s);
   if (status.ok()) live_ = std::max(live_, next);
   if (!status.ok()) {
     // Nothing has been delivered yet, so the pass can be retried.
@@ -227,10 +223,20 @@ Status WatchHub::run_live() {
   return status;
 }
 
-Status WatchHub::collect(ChangePosition at, const Change& change, ChangeLoader* loader) {
+// The end of a change is the previous value, which is read only if a watcher wants it.
+Status WatchHub::collect(View& view, ChangePosition at, const Head& head, ChangeLoader* loader) {
+  std::string whole;
+  const auto read_whole = [&]() -> Result<Change> {
+    Status s = view.get(kTableChanges, change_key(at), [&](Bytes bytes) { whole = bytes; });
+    if (!s.ok()) return s;
+    return decode_change(whole);
+  };
+  Result<Change> change = decode_change(head.bytes);
+  if (!change && head.missing != 0) change = read_whole();
+  if (!change) return change.status();
   matched_.clear();
   bool with_prev = false;
-  index_.match(change.key, [&](Watcher* watcher) {
+  index_.match(change->key, [&](Watcher* watcher) {
     // The watcher starts later or has already read this change from the history.
     if (watcher->next.revision > at.revision) return;
     const bool live = watcher->state == Watcher::State::kLive;
@@ -239,17 +245,19 @@ Status WatchHub::collect(ChangePosition at, const Change& change, ChangeLoader* 
     with_prev = with_prev || watcher->options.with_prev;
   });
   if (matched_.empty()) return Status();
+  if (with_prev && head.missing != 0 && whole.empty()) change = read_whole();
+  if (!change) return change.status();
   revision_shared_ += matched_.size();
   if (revision_shared_ > kSharedMax) split_revision(at.revision);
-  return loader->load(at, change, with_prev, [&](const ChangeView& view) {
-    const uint64_t bytes = bytes_of(view);
+  return loader->load(at, *change, with_prev, [&](const ChangeView& loaded) {
+    const uint64_t bytes = bytes_of(loaded);
     revision_bytes_ += bytes;
     collected_bytes_ += bytes;
     const bool large = revision_bytes_ > limits_.batch_bytes;
     if (++revision_changes_ > limits_.batch_changes || (large && revision_changes_ > 1)) {
       split_revision(at.revision);
     }
-    const ChangeView kept = split_ == at.revision ? view : arena_.keep(view);
+    const ChangeView kept = split_ == at.revision ? loaded : arena_.keep(loaded);
     for (Watcher* watcher : matched_) emit(watcher, kept, bytes);
   });
 }

@@ -102,7 +102,7 @@ class WatchHub {
   };
 
   Status run_live();
-  Status collect(ChangePosition at, const Change& change, ChangeLoader* loader);
+  Status collect(View& view, ChangePosition at, const Head& head, ChangeLoader* loader);
   void emit(Watcher* watcher, const ChangeView& change, uint64_t bytes);
   void fall_behind(Watcher* watcher, uint64_t revision);
   void split_revision(uint64_t revision);
