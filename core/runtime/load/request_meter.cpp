@@ -13,6 +13,8 @@ namespace {
 
 // So that a long download is visible before it ends.
 constexpr uint64_t kInterimReportNs = 1'000'000'000;
+// A list is charged while it is read.  Otherwise its client's other lists would pass meanwhile.
+constexpr uint64_t kUnchargedBytesMax = 32 << 10;
 
 }  // namespace
 
@@ -77,13 +79,24 @@ void RequestMeter::describe(const kv::Txn& txn) {
   }
 }
 
+void RequestMeter::add(uint64_t keys, uint64_t bytes) {
+  cost_.keys += keys;
+  cost_.bytes += bytes;
+  if (is_running_ && allowance_ != nullptr && cost_.bytes - charged_bytes_ >= kUnchargedBytesMax)
+    charge(boot_time_ns());
+}
+
+void RequestMeter::charge(uint64_t now_ns) {
+  if (allowance_ != nullptr && cost_.bytes != charged_bytes_)
+    allowance_->charge(cost_.bytes - std::exchange(charged_bytes_, cost_.bytes), now_ns);
+}
+
 void RequestMeter::end_phase(Phase phase) {
   const uint64_t now_ns = boot_time_ns();
   if (kind_ != Kind::kUntimed) cost_.*phase += now_ns - phase_begin_ns_;
   phase_begin_ns_ = now_ns;
   if (!is_running_) return;
-  if (allowance_ != nullptr && cost_.bytes != charged_bytes_)
-    allowance_->charge(cost_.bytes - std::exchange(charged_bytes_, cost_.bytes), now_ns);
+  charge(now_ns);
   if (phase == &RequestCost::storage_ns && now_ns - reported_at_ns_ >= kInterimReportNs) report();
 }
 

@@ -36,10 +36,7 @@ class RequestMeter {
   bool is_described() const { return source_.range.has_value(); }
   // Call it before admit().
   void describe(const kv::Txn& txn);
-  void add(uint64_t keys, uint64_t bytes) {
-    cost_.keys += keys;
-    cost_.bytes += bytes;
-  }
+  void add(uint64_t keys, uint64_t bytes);
   // Counts the time since the previous call as `phase`.
   void end_phase(Phase phase);
 
@@ -47,6 +44,7 @@ class RequestMeter {
   void finish(const ProposalOutcome& outcome);
 
  private:
+  void charge(uint64_t now_ns);
   void report();
 
   LoadMonitor* const monitor_;

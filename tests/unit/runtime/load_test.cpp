@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "runtime/load/load_monitor.hpp"
+#include "runtime/load/request_meter.hpp"
 #include "support/captured_log.hpp"
 
 namespace kvstore::node::runtime::load_test {
@@ -66,6 +67,18 @@ TEST_CASE_FIXTURE(Monitored,
   CHECK(allowance({"", "1"}) != allowance({"", "2"}));
   for (size_t i = 0; i < RateLimiter::kClientsMax; ++i) allowance({"", std::to_string(i)});
   CHECK(allowance({"", "x"}) == allowance({"", "y"}));
+}
+
+TEST_CASE_FIXTURE(Monitored, "a list that is still being read counts against the next one") {
+  options->limits.store(std::make_shared<RateLimits>(1, RateLimit{"", "", "", "", 0, 1'000}));
+  const auto meter = [this] {
+    return RequestMeter(&monitor, {}, "list", RequestMeter::Kind::kLimited);
+  };
+  uint64_t retry_after_ms = 0;
+  RequestMeter first = meter();
+  REQUIRE(first.admit({}, "a", &retry_after_ms).ok());
+  for (int i = 0; i < 100; ++i) first.add(1, 2'000);
+  CHECK(meter().admit({}, "a", &retry_after_ms).reason() == Reason::kRateLimited);
 }
 
 TEST_CASE_FIXTURE(Monitored,
