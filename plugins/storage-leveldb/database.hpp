@@ -18,6 +18,7 @@
 #include "reclaimer.hpp"
 #include "scrubber.hpp"
 #include "space_budget.hpp"
+#include "table_ends.hpp"
 #include "write_batch.hpp"
 
 namespace kvstore::storage_leveldb {
@@ -48,10 +49,12 @@ class Snapshot {
   Snapshot& operator=(const Snapshot&) = delete;
   ~Snapshot() { db_->ReleaseSnapshot(snapshot_); }
   const leveldb::Snapshot* get() const { return snapshot_; }
+  TableEnds& ends() const { return ends_; }
 
  private:
   leveldb::DB* db_;
   const leveldb::Snapshot* snapshot_;
+  mutable TableEnds ends_;
 };
 
 // Concurrency: thread-safe, like leveldb::DB.  All reads verify checksums.

@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "background.hpp"
 #include "files.hpp"
 #include "torn_tail.hpp"
 
@@ -361,7 +362,7 @@ void SafeEnv::wait_until_idle() {
 }
 
 void SafeEnv::run_background() {
-  pthread_setname_np(pthread_self(), "leveldb-compact");
+  begin_background_thread("leveldb-compact");
   std::unique_lock lock(mutex_);
   for (;;) {
     ready_.wait(lock, [this] { return stopping_ || !tasks_.empty(); });

@@ -77,7 +77,12 @@ MergingIterator::MergingIterator(const Layers& layers, const sdk::Range& range)
                 {*layers.previous, table_, layers.sequence, reverse_}}},
       deleted_{layers.active->deleted_ranges(table_, {lower_, upper_}, layers.sequence),
                layers.previous->deleted_ranges(table_, {lower_, upper_}, layers.sequence)},
-      stored_(layers.db->iterate(layers.snapshot.get())) {
+      ends_(layers.snapshot->ends()) {
+  if (ends_.ends_before(table_, lower_)) {
+    stored_.reset(leveldb::NewEmptyIterator());
+  } else {
+    stored_ = layers.db->iterate(layers.snapshot.get());
+  }
   seek_all({lower_, upper_});
 }
 
@@ -103,8 +108,12 @@ void MergingIterator::seek_all(KeyRange keys) {
 // Moves to the first stored key at or after `boundary`, or in reverse to the last one before it.
 void MergingIterator::seek_database(std::string_view boundary) {
   stored_->Seek(to_leveldb(boundary));
-  if (!reverse_ || !stored_->status().ok()) return;
-  stored_->Valid() ? stored_->Prev() : stored_->SeekToLast();
+  if (!stored_->status().ok()) return;
+  if (reverse_) return stored_->Valid() ? stored_->Prev() : stored_->SeekToLast();
+  const auto table = static_cast<char>(table_);
+  // The empty iterator says nothing about the keys below lower_.
+  if (boundary[0] == table && (!stored_->Valid() || stored_->key()[0] != table))
+    ends_.note_end_before(table_, std::max<std::string_view>(boundary.substr(1), lower_));
 }
 
 void MergingIterator::next() {

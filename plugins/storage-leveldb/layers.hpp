@@ -78,6 +78,7 @@ class MergingIterator {
   std::string target_;  // the bound that the last seek() moved
   std::array<ChangeBuffer::Cursor, kDatabase> cursors_;
   std::array<std::vector<KeyRange>, kDatabase> deleted_;
+  TableEnds& ends_;
   std::unique_ptr<leveldb::Iterator> stored_;
   size_t layer_ = kNone;  // the layer of the current pair
 };

@@ -7,6 +7,7 @@
 
 #include <pthread.h>
 
+#include "background.hpp"
 #include "database.hpp"
 
 namespace kvstore::storage_leveldb {
@@ -15,6 +16,8 @@ namespace {
 // Less garbage than this is not worth reclaiming.
 constexpr uint64_t kGarbageBytesMin = 16u << 20;
 constexpr uint64_t kScarceGarbageBytesMin = 1u << 20;
+// A range with less than this fraction of the garbage waits for a later run.
+constexpr uint64_t kMinorGarbageFraction = 20;
 // The database is checked every kCheckIntervalMs.  It is quiet if less than kQuietBytes were
 // written in each of the last kQuietChecks intervals.
 constexpr uint64_t kCheckIntervalMs = 1000;
@@ -26,7 +29,7 @@ constexpr int kRestFactor = 20;
 // after one unsuccessful seek per 16 KiB of its size, with a minimum of 100.
 constexpr uint64_t kStepBytesMin = 64u << 10;
 constexpr uint64_t kStepBytesMax = 8u << 20;
-constexpr int kReads = 4096;
+constexpr int kReads = 512;
 // Compaction is asynchronous.  It is considered finished after kIdleRounds rounds without progress.
 constexpr uint64_t kRoundMs = 250;
 constexpr int kIdleRounds = 8;
@@ -41,6 +44,12 @@ std::chrono::nanoseconds processor_time(pthread_t thread) {
   timespec used{};
   if (::pthread_getcpuclockid(thread, &clock) == 0) ::clock_gettime(clock, &used);
   return std::chrono::seconds(used.tv_sec) + std::chrono::nanoseconds(used.tv_nsec);
+}
+
+uint64_t count_deletions(const std::vector<Written::Range>& ranges) {
+  uint64_t sum = 0;
+  for (const Written::Range& range : ranges) sum += range.deletions;
+  return sum;
 }
 
 }  // namespace
@@ -71,55 +80,60 @@ bool Reclaimer::wait(uint64_t ms) {
 }
 
 void Reclaimer::run() {
-  pthread_setname_np(pthread_self(), "leveldb-reclaim");
+  begin_background_thread("leveldb-reclaim");
   while (wait(kCheckIntervalMs)) {
     space_->measure();
-    if (!due(stored("", kLastKey))) continue;
-    std::vector<Written::Range> ranges;
-    uint64_t deletions = 0;
-    {
-      std::lock_guard lock(mutex_);
-      std::swap(deletions, written_.deletions);
-      written_.obsolete_bytes = 0;
-      ranges.swap(written_.deleted);
-    }
+    const std::vector<Written::Range> ranges = take_due_ranges(stored("", kLastKey));
+    if (ranges.empty()) continue;
     const auto used = [this] {
       return processor_time(pthread_self()) + processor_time(compactor_);
     };
     const std::chrono::nanoseconds before = used();
-    reclaim(ranges, deletions >= kDeletionsMax);
+    reclaim(ranges);
     rests_until_ = Clock::now() + kRestFactor * (used() - before);
   }
 }
 
-bool Reclaimer::due(uint64_t stored_bytes) {
+std::vector<Written::Range> Reclaimer::take_due_ranges(uint64_t stored_bytes) {
   const uint64_t free_bytes = space_->free_bytes();
   const bool scarce = free_bytes < stored_bytes / 2 + 4 * space_->needed_bytes(0);
   std::lock_guard lock(mutex_);
   const uint64_t fresh = written_.put_bytes - std::exchange(bytes_seen_, written_.put_bytes);
   quiet_checks_ = fresh < kQuietBytes ? quiet_checks_ + 1 : 0;
   // Deletions from before the database was opened are unknown, and can be anywhere.
-  if (std::exchange(first_check_, false) && scarce) {
-    written_.deleted = {{std::string(1, '\0'), kLastKey}};
-    return true;
-  }
+  if (std::exchange(first_check_, false) && scarce)
+    return {{std::string(1, '\0'), kLastKey, count_deletions(std::exchange(written_.deleted, {}))}};
   // Assume that deleted pairs have the average size, unless they are known to be larger.
   const uint64_t average = written_.put_bytes / std::max<uint64_t>(written_.puts, 1);
-  const uint64_t garbage = std::max(written_.deletions * average, written_.obsolete_bytes);
+  const auto garbage_in = [average](const Written::Range& range) {
+    return std::max(range.deletions * average, range.obsolete_bytes);
+  };
+  uint64_t garbage = 0;
+  for (const Written::Range& range : written_.deleted) garbage += garbage_in(range);
   const bool quiet = quiet_checks_ >= kQuietChecks;
-  const bool deletes = std::exchange(deletions_seen_, written_.deletions) != written_.deletions;
-  if (written_.deletions >= kDeletionsMax && ((quiet && !deletes) || Clock::now() >= rests_until_))
-    return true;
-  // Deletions take space until they are reclaimed, so a nearly full disk cannot wait for many.
-  if (scarce && garbage >= std::max(kScarceGarbageBytesMin, free_bytes / 8)) return true;
+  const uint64_t deletions = count_deletions(written_.deleted);
+  const bool deletes = std::exchange(deletions_seen_, deletions) != deletions;
+  const bool is_rested = (quiet && !deletes) || Clock::now() >= rests_until_;
   const uint64_t ignored = std::min(kGarbageBytesMin, space_->ignored_garbage_bytes());
-  return garbage >= std::max(ignored, stored_bytes / 4) && (scarce || quiet);
+  const bool is_large = garbage >= std::max(ignored, stored_bytes / 4);
+  // Deletions take space until they are reclaimed, so a nearly full disk cannot wait for many.
+  if (scarce && (is_large || garbage >= std::max(kScarceGarbageBytesMin, free_bytes / 8)))
+    return std::exchange(written_.deleted, {});
+  // A few scattered deletions are not worth rewriting their whole range.
+  std::vector<Written::Range> due;
+  std::erase_if(written_.deleted, [&](const Written::Range& range) {
+    const bool is_due = (is_rested && range.deletions >= kDeletionsMax) ||
+                        (is_large && quiet && garbage_in(range) >= garbage / kMinorGarbageFraction);
+    if (is_due) due.push_back(range);
+    return is_due;
+  });
+  return due;
 }
 
-void Reclaimer::reclaim(const std::vector<Written::Range>& ranges, bool many) {
+void Reclaimer::reclaim(const std::vector<Written::Range>& ranges) {
   // A null batch flushes the memtable, including its tombstones, to a table.
   (void)db_->Write({}, nullptr);
-  if (many) {
+  if (count_deletions(ranges) >= kDeletionsMax) {
     // The second table contains little more than the tombstones from cover().
     for (const Written::Range& range : ranges) cover(range);
     (void)db_->Write({}, nullptr);

@@ -33,7 +33,7 @@ namespace kvstore::storage_leveldb {
 // Lifecycle: must be destroyed before the database.
 class Reclaimer {
  public:
-  // This many deletions trigger a run, regardless of their size.
+  // This many deletions in one range trigger a run, regardless of their size.
   static constexpr uint64_t kDeletionsMax = 50'000;
 
   // Keeps `space` up to date.  The caller must hold `writes` during each non-empty write.
@@ -50,8 +50,8 @@ class Reclaimer {
   using Clock = std::chrono::steady_clock;
 
   void run();
-  bool due(uint64_t stored_bytes);
-  void reclaim(const std::vector<Written::Range>& ranges, bool many);
+  std::vector<Written::Range> take_due_ranges(uint64_t stored_bytes);
+  void reclaim(const std::vector<Written::Range>& ranges);
   void cover(const Written::Range& range);
   void delete_absent(std::string key);
   void read(const Written::Range& range);

@@ -5,8 +5,9 @@
 #include <string>
 #include <utility>
 
-#include <pthread.h>
 #include <unistd.h>
+
+#include "background.hpp"
 
 namespace kvstore::storage_leveldb {
 namespace {
@@ -101,7 +102,7 @@ void ValueCollector::make_room(const sdk::Batch& batch) {
 }
 
 void ValueCollector::run() {
-  pthread_setname_np(pthread_self(), "leveldb-values");
+  begin_background_thread("leveldb-values");
   std::unique_lock lock(mutex_);
   for (;;) {
     wake_.wait_for(lock, is_dormant_ ? kDormantInterval : kCollectInterval,

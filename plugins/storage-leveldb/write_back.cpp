@@ -5,8 +5,7 @@
 
 #include <kvstore/sdk/slice.hpp>
 
-#include <pthread.h>
-
+#include "background.hpp"
 #include "state_batch.hpp"
 #include "state_format.hpp"
 
@@ -110,6 +109,7 @@ void WriteBack::maintain(const Database* db, const std::function<void(PendingWri
 template <typename Change>
 void WriteBack::commit(const sdk::Batch* batch, const Change& change) {
   const ChangeBuffer& buffer = *layers_.active;
+  size_t ranges_max = kRangesMax;
   // Set the latch before unlocking, so that a concurrent flush() cannot store half of the batch.
   latch_->write(nullptr, [&] {
     Layers next = current();
@@ -121,13 +121,14 @@ void WriteBack::commit(const sdk::Batch* batch, const Change& change) {
     layers_.values = values_->list();
     ++layers_.sequence;
     active_bytes_ = buffer.bytes();
+    if (flushed_ < rotated_) ranges_max = kRangesDuringFlushMax;
     if (batch == nullptr) return;
     if (!batch->meta.empty()) layers_.meta = std::make_shared<std::string>(batch->meta);
     layers_.applied = batch->at;
     writer_ = std::this_thread::get_id();
   });
   latch_->check();
-  if (is_full(layers_) || buffer.range_count() >= kRangesMax) rotate();
+  if (is_full(layers_) || buffer.range_count() >= ranges_max) rotate();
 }
 
 bool WriteBack::is_full(const Layers& layers) {
@@ -178,7 +179,7 @@ void WriteBack::wait_for_flush(std::unique_lock<std::mutex>& lock, uint64_t sequ
 }
 
 void WriteBack::run() {
-  pthread_setname_np(pthread_self(), "leveldb-flush");
+  begin_background_thread("leveldb-flush");
   std::unique_lock lock(mutex_);
   for (;;) {
     changed_.wait(lock, [this] { return stopping_ || queued_; });

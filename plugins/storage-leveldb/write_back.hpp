@@ -28,7 +28,10 @@ namespace kvstore::storage_leveldb {
 class WriteBack {
  public:
   // A buffer is flushed when it has this many range deletions, because reads check each of them.
+  // While the previous flush runs, it takes more.  A compaction of the history consists of many,
+  // and the writer would otherwise wait until LevelDB has deleted their keys.
   static constexpr size_t kRangesMax = 128;
+  static constexpr size_t kRangesDuringFlushMax = 16 * kRangesMax;
   // Views may keep flushed buffers in memory up to the larger of these two limits.
   static constexpr uint64_t kPinnedBuffersMax = 32;
   static constexpr uint64_t kPinnedBytesMin = 256u << 20;

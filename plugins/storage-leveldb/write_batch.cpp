@@ -2,32 +2,34 @@
 
 namespace kvstore::storage_leveldb {
 
-void Written::cover(std::string_view first, std::string_view last) {
+Written::Range& Written::cover(std::string_view first, std::string_view last) {
   for (Range& range : deleted) {
     if (range.first.front() != first.front()) continue;
     if (first < range.first) range.first = first;
     if (last > range.last) range.last = last;
-    return;
+    return range;
   }
-  deleted.push_back({std::string(first), std::string(last)});
+  return deleted.emplace_back(Range{std::string(first), std::string(last)});
 }
 
-void Written::add_deletion(std::string_view key) {
-  ++deletions;
-  cover(key, key);
+void Written::add_deletion(std::string_view key, uint64_t known_value_bytes) {
+  Range& range = cover(key, key);
+  ++range.deletions;
+  range.obsolete_bytes += known_value_bytes;
 }
 
 void Written::add_obsolete(std::string_view key, uint64_t bytes) {
-  obsolete_bytes += bytes;
-  cover(key, key);
+  cover(key, key).obsolete_bytes += bytes;
 }
 
 void Written::add(const Written& other) {
-  obsolete_bytes += other.obsolete_bytes;
   puts += other.puts;
   put_bytes += other.put_bytes;
-  deletions += other.deletions;
-  for (const Range& range : other.deleted) cover(range.first, range.last);
+  for (const Range& added : other.deleted) {
+    Range& range = cover(added.first, added.last);
+    range.deletions += added.deletions;
+    range.obsolete_bytes += added.obsolete_bytes;
+  }
 }
 
 void WriteBatch::put(const leveldb::Slice& key, const leveldb::Slice& value) {
@@ -37,9 +39,8 @@ void WriteBatch::put(const leveldb::Slice& key, const leveldb::Slice& value) {
 }
 
 void WriteBatch::remove(const leveldb::Slice& key, uint64_t known_value_bytes) {
-  written_.obsolete_bytes += known_value_bytes;
   batch_.Delete(key);
-  written_.add_deletion({key.data(), key.size()});
+  written_.add_deletion({key.data(), key.size()}, known_value_bytes);
 }
 
 void WriteBatch::clear() {

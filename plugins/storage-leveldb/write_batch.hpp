@@ -18,21 +18,21 @@ struct Written {
   struct Range {
     std::string first;
     std::string last;
+    uint64_t deletions = 0;
+    uint64_t obsolete_bytes = 0;  // as far as they are known
   };
 
-  void add_deletion(std::string_view key);
+  void add_deletion(std::string_view key, uint64_t known_value_bytes);
   // Records that the database has a value of this size which is no longer needed.
   void add_obsolete(std::string_view key, uint64_t bytes);
   void add(const Written& other);
 
   uint64_t puts = 0;
   uint64_t put_bytes = 0;
-  uint64_t deletions = 0;
-  uint64_t obsolete_bytes = 0;  // as far as they are known
   std::vector<Range> deleted;
 
  private:
-  void cover(std::string_view first, std::string_view last);
+  Range& cover(std::string_view first, std::string_view last);
 };
 
 class WriteBatch {

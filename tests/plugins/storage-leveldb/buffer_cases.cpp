@@ -2,6 +2,7 @@
 // Method: cases in the form of kvstore-plugin-check, with workloads that cross the buffers' limits.
 #include <algorithm>
 #include <cerrno>
+#include <chrono>
 #include <deque>
 #include <filesystem>
 #include <future>
@@ -17,7 +18,7 @@ namespace {
 void many_ranges_are_flushed(Context& c) {
   c.config = "{}";  // buffers that this case cannot fill
   MirroredState state(c);
-  for (int i = 1000; i < 1300; ++i) {
+  for (int i = 1000; i < 3200; ++i) {
     const std::string key = std::to_string(i);
     state.write({put(key, "stays"), put(std::to_string(i + 100) + "a", "goes"),
                  del_range(key + "a", key + "b")});
@@ -30,8 +31,51 @@ void many_ranges_are_flushed(Context& c) {
                           std::filesystem::copy_options::recursive);
   }
   const uint64_t flushed = StateDriver(c, "killed", 0).contents().applied.index;
-  KIT_REQUIRE(flushed >= 128, "only " + show(flushed) + " of 300 range deletions were flushed");
+  KIT_REQUIRE(flushed >= 128, "only " + show(flushed) + " of 2200 range deletions were flushed");
   state.check_after_reopen();
+}
+
+// As in a compaction of the history.
+void ranges_do_not_wait_for_a_flush(Context& c) {
+  c.config = "{}";
+  MirroredState state(c);
+  const interpose::Fault never(state.driver.dir(), interpose::Kind::kWrite, UINT64_MAX, EIO, false);
+  std::promise<void> stalled, written;
+  auto disk = std::async(std::launch::async, [&] {
+    const interpose::Exclusive no_other_writes;
+    stalled.set_value();
+    return written.get_future().wait_for(std::chrono::seconds(30));
+  });
+  stalled.get_future().wait();
+  for (int i = 1000; i < 2000; ++i) {
+    const std::string key = std::to_string(i);
+    state.write({put(key, "stays"), put(key + "a", "goes"), del_range(key + "a", key + "b")});
+  }
+  written.set_value();
+  KIT_REQUIRE(disk.get() == std::future_status::ready, "the writer waited for the disk");
+  state.check();
+  state.check_after_reopen();
+}
+
+// As the watches do after each write.
+void scans_of_new_keys_read_no_file(Context& c) {
+  c.config = "{}";
+  MirroredState state(c);
+  const auto scan_from = [&](const std::string& key, bool reverse = false) {
+    ViewDriver view(state.driver.api(), state.driver.handle());
+    return view.scan({.lower = key, .reverse = reverse}).size();
+  };
+  state.write({put("a", "old"), put("c", "old")});
+  state.driver.reopen();
+  KIT_REQUIRE(scan_from("d") == 0, "the table does not end");
+  state.write({put("e", "new")});
+  const uint64_t before = interpose::bytes_read();
+  KIT_REQUIRE(scan_from("d") == 1 && scan_from("e", true) == 1, "the new key is missing");
+  KIT_REQUIRE(interpose::bytes_read() == before, "the scans read a file");
+  KIT_REQUIRE(scan_from("c") == 2, "the last old key is missing");
+  for (const char* key : {"f", "g", "h"}) state.write({put(key, "flushed")}, true);
+  KIT_REQUIRE(scan_from("d") == 4, "a flushed key is missing");
+  state.check();
 }
 
 void pinned_memory_is_limited(Context& c) {
@@ -108,6 +152,10 @@ void add_buffer_cases(Suite& suite) {
   suite.add({
       {"state-many-ranges-are-flushed", "Range deletions do not accumulate in memory.", kMust,
        kState | kOnDisk, many_ranges_are_flushed},
+      {"state-ranges-do-not-wait", "A series of range deletions does not wait for its flush.",
+       kMust, kState | kOnDisk, ranges_do_not_wait_for_a_flush},
+      {"state-new-keys-need-no-file", "Repeated scans after the last stored key read no file.",
+       kMust, kState | kOnDisk, scans_of_new_keys_read_no_file},
       {"state-pinned-memory-is-limited", "Readers get BUSY while views keep too many buffers.",
        kMust, kState | kOnDisk, pinned_memory_is_limited},
       {"state-read-error-in-deleted-range", "A reverse scan that cannot skip a range is CORRUPT.",

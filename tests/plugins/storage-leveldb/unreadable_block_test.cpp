@@ -89,6 +89,7 @@ TEST_CASE("an unreadable block fails a scan of the state before it shows an olde
   layers.active = std::make_shared<ChangeBuffer>();
   layers.previous = std::make_shared<ChangeBuffer>();
   layers.db = open(false);
+  layers.snapshot = std::make_shared<Snapshot>(layers.db->raw());
   MergingIterator it(layers, {.table = 1, .lower = "", .upper = std::nullopt});
   for (; it.valid(); it.next()) {
     if (it.value().front() != '2') CHECK_THROWS_AS(it.check_status(), sdk::Error);
