@@ -72,15 +72,13 @@ class ValueChoice {
   bool skips_values() const { return skips_values_; }
   // Returns true if this key changes the decision.
   bool add(const Record& newest, uint64_t at) {
-    const bool is_waste = newest.mod_revision > at && inline_bytes(newest) >= kLargeValueBytes;
-    score_ = std::clamp(score_ + (is_waste ? 1 : -2), 0, kScoreMax);
+    score_ = std::clamp(score_ + (newest.mod_revision > at ? 1 : -2), 0, kScoreMax);
     if (score_ != (skips_values_ ? 0 : kScoreMax)) return false;
     skips_values_ = !skips_values_;
     return true;
   }
 
  private:
-  static constexpr uint64_t kLargeValueBytes = 256;
   static constexpr int kScoreMax = 12;  // each change of the decision costs a new scan
 
   int score_ = 0;
@@ -148,7 +146,8 @@ class VersionWalk {
       return was_deleted ? versions_.find_deleted(key, at_, visit) : Status(Code::kNotFound);
     if (newest->mod_revision > at_ && !has(kOpCountOnly))
       return versions_.find_older(key, *newest, at_, visit);
-    if (choice_.skips_values()) return versions_.find(key, at_, visit);
+    if (!has(kOpKeysOnly) && newest->value.size() != inline_bytes(*newest))
+      return versions_.find(key, at_, visit);  // the scan has skipped the value
     visit(*newest);
     return Status();
   }
@@ -284,6 +283,7 @@ Status scan_records(View& view, const KeyInterval& interval, uint32_t flags, uin
     return record && visit(key, *record);
   };
   const auto take_head = [&](Bytes key, const Head& head) {
+    if (head.missing == 0) return take(key, head.bytes);
     if (const std::optional<Record> record = decode_record_head(head)) return visit(key, *record);
     std::string stored;  // a copy, because `visit` may use the view
     const Status read = view.get(kTableUser, key, [&](Bytes value) { stored = value; });

@@ -223,7 +223,8 @@ Status WatchHub::run_live() {
   return status;
 }
 
-// The end of a change is the previous value, which is read only if a watcher wants it.
+// A change ends with the previous value.  That is read if a watcher wants it, or the key is cut
+// off.
 Status WatchHub::collect(View& view, ChangePosition at, const Head& head, ChangeLoader* loader) {
   std::string whole;
   const auto read_whole = [&]() -> Result<Change> {

@@ -6,44 +6,13 @@
 #include <map>
 #include <random>
 
+#include "counting_view.hpp"
 #include "kv/records/version_hints.hpp"
 #include "kv/watch/change_reader.hpp"
 #include "support/paging.hpp"
 #include "value_at.hpp"
 
 namespace kvstore::kv::test::versions_test {
-
-namespace {
-
-// Counts the changes that are read, and the values that are scanned.
-class CountingView final : public View {
- public:
-  explicit CountingView(std::unique_ptr<View> view) : view_(std::move(view)) {}
-  Result<AppliedMark> applied() override { return view_->applied(); }
-  Status get(uint32_t table, Bytes key, const GetSink& sink) override {
-    reads += table == kTableChanges ? 1 : 0;
-    return view_->get(table, key, sink);
-  }
-  Status scan(const ScanOptions& options, const ScanSink& sink) override {
-    return view_->scan(options, [&](Bytes key, Bytes value) {
-      ++scanned_values;
-      return sink(key, value);
-    });
-  }
-  Status scan_heads(const ScanOptions& options, const HeadScanSink& sink) override {
-    return view_->scan_heads(options, sink);
-  }
-  Result<std::unique_ptr<Cursor>> cursor(const ScanOptions& options) override {
-    return view_->cursor(options);
-  }
-  const VersionHints* hints() const override { return view_->hints(); }
-  int reads = 0, scanned_values = 0;
-
- private:
-  std::unique_ptr<View> view_;
-};
-
-}  // namespace
 
 TEST_CASE("an old page skips the newest values where most keys have changed") {
   Machine m;
@@ -70,7 +39,8 @@ TEST_CASE("an old page skips the newest values where most keys have changed") {
   m.apply(changes);
   for (const uint32_t flags : {0u, kOpReverse}) {
     for (const uint64_t limit : {0u, 12u, 13u, 150u}) {
-      CountingView view(m.store.open_view().value());
+      ReadCounts counts;
+      CountingView view(m.store.open_view().value(), &counts);
       std::vector<std::string> found;
       Range rest = all();
       for (bool more = true; more;) {
@@ -83,7 +53,7 @@ TEST_CASE("an old page skips the newest values where most keys have changed") {
         if (more) rest = continue_range(rest, page->cursor, flags != 0);
       }
       CHECK((found == expected));
-      if (limit == 0) CHECK((view.scanned_values > 250 && view.scanned_values < 350));
+      if (limit == 0) CHECK((counts.scanned_values > 250 && counts.scanned_values < 350));
     }
     std::ranges::reverse(expected);
   }
@@ -110,24 +80,25 @@ TEST_CASE("every version of a key is found with few reads") {
     if (i % 5 == 0) puts.push_back(txn({put("k", std::to_string(puts.size() + 1))}));
   }
   m.apply(puts);
-  CountingView view(std::move(m.store.open_view()).value());
+  ReadCounts counts;
+  CountingView view(m.store.open_view().value(), &counts);
   const uint64_t newest = m.machine->revision();
   uint64_t expected = newest;
   for (uint64_t at = newest; at > 0; at--) {
     while (expected > at || std::get<Txn>(puts[expected - 1]).then_ops.back().range.key != "k")
       expected--;
-    view.reads = 0;
+    counts.reads = 0;
     std::string value;
     REQUIRE(read_item(view, at == newest ? 0 : at, "k", [&](const ItemView& item) {
               value = item.value;
               return true;
             }).ok());
     REQUIRE(value == std::to_string(expected));
-    REQUIRE(view.reads <= reads_max);
+    REQUIRE(counts.reads <= reads_max);
   }
 
   // Reading all versions in order, as a watch does, costs about two reads each.
-  view.reads = 0;
+  counts.reads = 0;
   uint64_t found = 0;
   auto read = read_changes(view, {1, 0}, {.range = key_range("k")}, [&](const ChangeView& c) {
     found++;
@@ -136,7 +107,7 @@ TEST_CASE("every version of a key is found with few reads") {
   REQUIRE(read.ok());
   CHECK_FALSE(read->more);
   CHECK(found >= kVersions);
-  CHECK(view.reads <= static_cast<int>(3 * found));
+  CHECK(counts.reads <= static_cast<int>(3 * found));
 }
 
 TEST_CASE("the hints of another store never lead to a wrong version") {

@@ -6,10 +6,41 @@
 #include <random>
 #include <set>
 
+#include "counting_view.hpp"
 #include "watch_fixture.hpp"
 
 namespace kvstore::kv::test::watch_test {
 namespace {
+
+TEST_CASE("a previous value is read only for a live watcher that wants it") {
+  struct CountingStore final : Store {
+    Status get_many(uint32_t, std::span<const Bytes>, const GetManySink&) override { return {}; }
+    Status write(std::span<const WriteOp>, const AppliedMark&) override { return {}; }
+    Status replace_all(const PairSource&, const AppliedMark&) override { return {}; }
+    Result<std::unique_ptr<View>> open_view() override {
+      return std::unique_ptr<View>(
+          std::make_unique<CountingView>(inner->open_view().value(), &counts));
+    }
+    Store* inner = nullptr;
+    ReadCounts counts;
+  } store;
+  Fixture f;
+  f.m.store.head_bytes = 48;
+  store.inner = &f.m.store;
+  f.hub = std::make_unique<WatchHub>(&store, f.limits);
+  const std::string value(1000, 'o');
+  f.m.apply({put("plain", value), put("prev", value), put("unwatched", value)});
+  Listener plain, with_prev;
+  f.open(key_range("plain"), 2, &plain);
+  f.open(key_range("prev"), 2, &with_prev, 1000, /*prev=*/true);
+  f.run();
+  store.counts = {};
+  f.m.apply({put("plain", "new"), put("prev", "new"), put("unwatched", "new")});
+  f.run();
+  CHECK(plain.take() + with_prev.take() == "2+plain=new,|2+prev=new(oooooooo),|");
+  CHECK(store.counts.reads == 1);
+  CHECK(store.counts.scanned_values + store.counts.cursors == 0);
+}
 
 TEST_CASE("live watchers get the same changes wherever the store cuts their heads") {
   for (size_t head_bytes = 0; head_bytes < 64; head_bytes++) {
