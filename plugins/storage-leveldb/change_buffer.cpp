@@ -12,6 +12,11 @@ constexpr uint64_t kSortedEntryBytes = 56;
 // The writer waits while this many keys are sorted.
 constexpr size_t kSortStepKeys = 64;
 
+// Returns true if `next` begins inside `range` or at its end.
+bool continues(const KeyRange& range, const KeyRange& next) {
+  return range.begin <= next.begin && (range.end.empty() || next.begin <= range.end);
+}
+
 }  // namespace
 
 void ChangeBuffer::add(std::span<const kvs_kv_op> ops, uint64_t sequence) {
@@ -74,6 +79,8 @@ void ChangeBuffer::delete_range(Table& table, KeyRange keys, uint64_t sequence) 
   }
   table.ranges.push_back(
       {{copy(keys.begin, table.memory), copy(keys.end, table.memory)}, sequence});
+  if (table.ranges.size() == 1) table.bounds = table.ranges.back().keys;
+  table.bounds.extend(table.ranges.back().keys);
   ++range_count_;
 }
 
@@ -96,7 +103,9 @@ bool ChangeBuffer::find(uint32_t table, const HashedKey& key, uint64_t sequence,
   const Entry* const entry = changes.index.find(key);
   const Version* version = entry != nullptr ? visible(entry->newest, sequence) : nullptr;
   *value = version != nullptr ? version->value : std::nullopt;
-  return version != nullptr || std::ranges::any_of(changes.ranges, [&](const DeletedRange& range) {
+  if (version != nullptr) return true;
+  return changes.bounds.contains(key.key) &&
+         std::ranges::any_of(changes.ranges, [&](const DeletedRange& range) {
            return range.sequence <= sequence && range.keys.contains(key.key);
          });
 }
@@ -105,8 +114,14 @@ std::vector<KeyRange> ChangeBuffer::deleted_ranges(uint32_t table, KeyRange boun
                                                    uint64_t sequence) const {
   std::vector<KeyRange> found;
   std::lock_guard lock(mutex_);
-  for (const DeletedRange& range : tables_[table].ranges) {
-    if (range.sequence <= sequence && range.keys.overlaps(bounds)) found.push_back(range.keys);
+  if (!tables_[table].bounds.overlaps(bounds)) return found;
+  for (const auto& [keys, deleted_at] : tables_[table].ranges) {
+    if (deleted_at > sequence || !keys.overlaps(bounds)) continue;
+    if (!found.empty() && continues(found.back(), keys)) {
+      found.back().extend(keys);
+    } else {
+      found.push_back(keys);
+    }
   }
   return found;
 }
@@ -114,7 +129,7 @@ std::vector<KeyRange> ChangeBuffer::deleted_ranges(uint32_t table, KeyRange boun
 std::vector<kvs_kv_op> ChangeBuffer::net_changes() const {
   std::vector<kvs_kv_op> ops;
   for (uint32_t table = 0; table < tables_.size(); ++table) {
-    for (const auto& [keys, sequence] : tables_[table].ranges) {
+    for (const KeyRange& keys : deleted_ranges(table, {}, UINT64_MAX)) {
       ops.push_back({KVS_KV_DELETE_RANGE, table, sdk::slice(keys.begin), sdk::slice(keys.end)});
     }
   }

@@ -5,6 +5,7 @@
 // because a search in a tree would take most of the time of a write.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <cstdint>
@@ -31,6 +32,11 @@ struct KeyRange {
   bool ends_after(std::string_view key) const { return end.empty() || key < end; }
   bool overlaps(const KeyRange& other) const {
     return ends_after(other.begin) && other.ends_after(begin);
+  }
+  // Grows until it includes `other`.
+  void extend(const KeyRange& other) {
+    begin = std::min(begin, other.begin);
+    end = end.empty() || other.end.empty() ? std::string_view() : std::max(end, other.end);
   }
 };
 
@@ -62,6 +68,7 @@ class ChangeBuffer {
   bool find(uint32_t table, const HashedKey& key, uint64_t sequence, Value* value) const;
   // Returns the ranges that overlap `bounds` and were deleted by batches up to `sequence`.  They
   // hide older data only: the buffer has its own deletion for each of its keys in such a range.
+  // A range that continues the previous one is merged with it.
   std::vector<KeyRange> deleted_ranges(uint32_t table, KeyRange bounds, uint64_t sequence) const;
 
   // Returns operations with the effect of all batches: first the range deletions, then the last
@@ -90,6 +97,7 @@ class ChangeBuffer {
     KeyIndex<Entry> index;
     mutable Sorted sorted{&memory};  // the first entries; see sort()
     std::vector<DeletedRange> ranges;
+    KeyRange bounds;  // of all ranges
   };
 
   static const Version* visible(const Version* newest, uint64_t sequence);

@@ -52,7 +52,10 @@ void Database::HostLogger::Logv(const char* format, std::va_list args) {
 
 Database::Database(const kvs_host* host, const std::string& dir, const Options& options,
                    bool create, bool waits_for_space)
-    : dir_(dir), logger_(host), write_buffer_bytes_(options.write_buffer_bytes) {
+    : dir_(dir),
+      env_(options.role == Role::kState),
+      logger_(host),
+      write_buffer_bytes_(options.write_buffer_bytes) {
   env_.wait_for_space(waits_for_space);
   leveldb::Options o;
   o.env = &env_;

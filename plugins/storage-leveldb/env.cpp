@@ -236,8 +236,12 @@ Status WalLatch::note(const Status& status) {
   return failure_;
 }
 
-SafeEnv::SafeEnv() : leveldb::EnvWrapper(leveldb::Env::Default()) {
-  background_ = std::thread([this] { run_background(); });
+SafeEnv::SafeEnv(bool lowers_priority) : leveldb::EnvWrapper(leveldb::Env::Default()) {
+  background_ = std::thread([this, lowers_priority] {
+    pthread_setname_np(pthread_self(), "leveldb-compact");
+    if (lowers_priority) lower_priority();
+    run_background();
+  });
 }
 
 SafeEnv::~SafeEnv() {
@@ -362,7 +366,6 @@ void SafeEnv::wait_until_idle() {
 }
 
 void SafeEnv::run_background() {
-  begin_background_thread("leveldb-compact");
   std::unique_lock lock(mutex_);
   for (;;) {
     ready_.wait(lock, [this] { return stopping_ || !tasks_.empty(); });

@@ -40,7 +40,8 @@ class WalLatch {
 // Lifecycle: outlives the databases opened with it; the destructor joins the background thread.
 class SafeEnv : public leveldb::EnvWrapper {
  public:
-  SafeEnv();
+  // `lowers_priority` applies to the background thread.
+  explicit SafeEnv(bool lowers_priority);
   ~SafeEnv() override;
 
   leveldb::Status NewWritableFile(const std::string& name, leveldb::WritableFile** result) override;

@@ -45,6 +45,7 @@ const char kConfigSchema[] = R"json({
 Options parse_options(const kvs_slice& config_json, Role role, uint32_t cache_percent) {
   sdk::Options in(config_json, kConfigSchema, role == Role::kState ? "state" : "log");
   Options out{};
+  out.role = role;
   out.write_buffer_bytes = in.share("write_buffer_bytes", cache_percent);
   out.block_cache_bytes = in.share("block_cache_bytes", cache_percent);
   out.max_file_bytes = in.number("max_file_bytes");

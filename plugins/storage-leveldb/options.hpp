@@ -13,6 +13,7 @@ extern const char kConfigSchema[];
 enum class Role { kLog, kState };
 
 struct Options {
+  Role role;
   uint64_t write_buffer_bytes;
   uint64_t block_cache_bytes;
   uint64_t max_file_bytes;

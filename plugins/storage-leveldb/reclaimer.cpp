@@ -80,7 +80,8 @@ bool Reclaimer::wait(uint64_t ms) {
 }
 
 void Reclaimer::run() {
-  begin_background_thread("leveldb-reclaim");
+  pthread_setname_np(pthread_self(), "leveldb-reclaim");
+  lower_priority();
   while (wait(kCheckIntervalMs)) {
     space_->measure();
     const std::vector<Written::Range> ranges = take_due_ranges(stored("", kLastKey));

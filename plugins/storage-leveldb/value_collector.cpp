@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include <pthread.h>
 #include <unistd.h>
 
 #include "background.hpp"
@@ -102,7 +103,8 @@ void ValueCollector::make_room(const sdk::Batch& batch) {
 }
 
 void ValueCollector::run() {
-  begin_background_thread("leveldb-values");
+  pthread_setname_np(pthread_self(), "leveldb-values");
+  lower_priority();
   std::unique_lock lock(mutex_);
   for (;;) {
     wake_.wait_for(lock, is_dormant_ ? kDormantInterval : kCollectInterval,

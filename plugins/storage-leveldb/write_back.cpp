@@ -5,6 +5,8 @@
 
 #include <kvstore/sdk/slice.hpp>
 
+#include <pthread.h>
+
 #include "background.hpp"
 #include "state_batch.hpp"
 #include "state_format.hpp"
@@ -179,7 +181,8 @@ void WriteBack::wait_for_flush(std::unique_lock<std::mutex>& lock, uint64_t sequ
 }
 
 void WriteBack::run() {
-  begin_background_thread("leveldb-flush");
+  pthread_setname_np(pthread_self(), "leveldb-flush");
+  lower_priority();
   std::unique_lock lock(mutex_);
   for (;;) {
     changed_.wait(lock, [this] { return stopping_ || queued_; });

@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <future>
 #include <memory>
+#include <thread>
 
 #include "runner/runner.hpp"
 #include "storage/interpose.hpp"
@@ -18,20 +19,54 @@ namespace {
 void many_ranges_are_flushed(Context& c) {
   c.config = "{}";  // buffers that this case cannot fill
   MirroredState state(c);
-  for (int i = 1000; i < 3200; ++i) {
-    const std::string key = std::to_string(i);
-    state.write({put(key, "stays"), put(std::to_string(i + 100) + "a", "goes"),
-                 del_range(key + "a", key + "b")});
+  const auto write = [&](int begin, int end) {
+    for (int i = begin; i < end; ++i) {
+      const std::string key = std::to_string(i);
+      state.write({put(key, "stays"), put(std::to_string(i + 100) + "a", "goes"),
+                   del_range(key + "a", key + "b")});
+    }
+    state.check();
+  };
+  const auto count_flushed = [&] {
+    std::filesystem::remove_all(c.sub("killed"));
+    {
+      const interpose::Exclusive no_other_writes;
+      std::filesystem::copy(c.sub("state"), c.sub("killed"),
+                            std::filesystem::copy_options::recursive);
+    }
+    return StateDriver(c, "killed", 0).contents().applied.index;
+  };
+  write(1000, 1128);
+  for (int i = 0; i < 300 && count_flushed() == 0; ++i)
+    std::this_thread::sleep_for(std::chrono::milliseconds(100));
+  KIT_REQUIRE(count_flushed() == 128, "the first 128 range deletions were not flushed");
+  // After twice the most that a buffer takes, the third flush has started.
+  write(1128, 1128 + 2 * 2048);
+  KIT_REQUIRE(count_flushed() >= 256, "the second flush is missing");
+  state.check_after_reopen();
+}
+
+// Ranges that touch or overlap are merged, also in views that lack the later ones.
+void merged_ranges_keep_their_keys(Context& c) {
+  c.config = "{}";
+  MirroredState state(c);
+  for (char key = 'a'; key <= 'z'; ++key) state.write({put({key}, "stored")});
+  state.driver.reopen();
+  state.write({del_range("c", "e")});
+  auto early = std::make_unique<ViewDriver>(state.driver.api(), state.driver.handle());
+  for (const auto& [begin, end] : {std::pair{"e", "g"},
+                                   {"f", "i"},
+                                   {"h", "b"},
+                                   {"j", "l"},
+                                   {"p", "n"},
+                                   {"n", "o"},
+                                   {"w", ""},
+                                   {"x", "y"}}) {
+    state.write({del_range(begin, end), put("d", begin)});
+    state.check();
   }
-  state.check();
-  // The second flush has started, so the first one is complete.
-  {
-    const interpose::Exclusive no_other_writes;
-    std::filesystem::copy(c.sub("state"), c.sub("killed"),
-                          std::filesystem::copy_options::recursive);
-  }
-  const uint64_t flushed = StateDriver(c, "killed", 0).contents().applied.index;
-  KIT_REQUIRE(flushed >= 128, "only " + show(flushed) + " of 2200 range deletions were flushed");
+  KIT_REQUIRE(early->scan({}).size() == 24 && early->get("f") == "stored", "the view has changed");
+  early.reset();
   state.check_after_reopen();
 }
 
@@ -152,6 +187,8 @@ void add_buffer_cases(Suite& suite) {
   suite.add({
       {"state-many-ranges-are-flushed", "Range deletions do not accumulate in memory.", kMust,
        kState | kOnDisk, many_ranges_are_flushed},
+      {"state-ranges-are-merged", "Merged range deletions remove only their keys.", kMust,
+       kState | kOnDisk, merged_ranges_keep_their_keys},
       {"state-ranges-do-not-wait", "A series of range deletions does not wait for its flush.",
        kMust, kState | kOnDisk, ranges_do_not_wait_for_a_flush},
       {"state-new-keys-need-no-file", "Repeated scans after the last stored key read no file.",
