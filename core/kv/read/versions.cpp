@@ -72,16 +72,21 @@ class ValueChoice {
   bool skips_values() const { return skips_values_; }
   // Returns true if this key changes the decision.
   bool add(const Record& newest, uint64_t at) {
-    score_ = std::clamp(score_ + (newest.mod_revision > at ? 1 : -2), 0, kScoreMax);
-    if (score_ != (skips_values_ ? 0 : kScoreMax)) return false;
+    score_ = std::clamp<int64_t>(score_ + (newest.mod_revision > at ? 1 : -2), 0, score_max_);
+    ++keys_;
+    if (score_ != (skips_values_ ? 0 : score_max_)) return false;
+    if (skips_values_ && keys_ < kKeysPerScanMin) score_max_ *= 2;
     skips_values_ = !skips_values_;
+    keys_ = 0;
     return true;
   }
 
  private:
-  static constexpr int kScoreMax = 12;  // each change of the decision costs a new scan
+  // Each change of the decision costs a new scan, which fewer keys do not repay.
+  static constexpr uint64_t kKeysPerScanMin = 64;
 
-  int score_ = 0;
+  int64_t score_ = 0, score_max_ = 12;
+  uint64_t keys_ = 0;  // since the last change
   bool skips_values_ = false;
 };
 

@@ -13,6 +13,7 @@ struct ReadCounts {
   int reads = 0;           // of single changes
   int scanned_values = 0;  // whole ones, of any table
   int cursors = 0;
+  int head_scans = 0;
 };
 
 class CountingView final : public View {
@@ -31,6 +32,7 @@ class CountingView final : public View {
     });
   }
   Status scan_heads(const ScanOptions& options, const HeadScanSink& sink) override {
+    ++counts_.head_scans;
     return view_->scan_heads(options, sink);
   }
   Result<std::unique_ptr<Cursor>> cursor(const ScanOptions& options) override {

@@ -59,6 +59,26 @@ TEST_CASE("an old page skips the newest values where most keys have changed") {
   }
 }
 
+TEST_CASE("short runs of changed keys do not restart the scan of an old page") {
+  Machine m;
+  std::vector<Op> creates, changes;
+  for (int i = 1000; i < 1600; i++) {
+    creates.push_back(put(std::to_string(i), "old"));
+    if (i / 20 % 2 == 0) changes.push_back(put(std::to_string(i), "new"));
+  }
+  m.apply(creates);
+  m.apply(changes);
+  ReadCounts counts;
+  CountingView view(m.store.open_view().value(), &counts);
+  size_t found = 0;
+  REQUIRE(scan_items(view, 1, all(), 0, 0, UINT64_MAX, [&](const ItemView& item) {
+    found += item.value == "old" ? 1 : 0;
+    return true;
+  }));
+  CHECK(found == creates.size());
+  CHECK(counts.head_scans == 1);
+}
+
 TEST_CASE("every version of a key is found with few reads") {
   constexpr uint64_t kVersions = 2000;
   int reads_max = 2 * 11;  // 2 log2(kVersions)
