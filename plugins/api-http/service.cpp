@@ -290,16 +290,24 @@ void Service::count_part(const Admission& admission, std::string_view route, con
                  part.error_code, host.now_ns() - admission.started_ns);
 }
 
+void Service::fetch_cluster_id() {
+  fetch_status();  // its result may come too late for this request
+  try {
+    std::string id = keyspaces.describe(KVS_KEYSPACE_DEFAULT).at("cluster_id");
+    std::lock_guard lock(status_->mutex);
+    status_->cluster_id.set(std::move(id));
+  } catch (const EngineError&) {
+    // A host without keyspaces has the id only in its status.
+  }
+}
+
 void Service::fetch_status() {
   const uint64_t now = host.now_ns();
   uint64_t after = next_fetch_ns_.load(std::memory_order_relaxed);
   if (now < after || !next_fetch_ns_.compare_exchange_strong(after, now + kFetchIntervalNs)) return;
   // The plugin's own calls go to its own keyspace.
-  if (keyspaces.own() != KVS_KEYSPACE_DEFAULT) {
-    status_->is_auth_enforced.store(true, std::memory_order_relaxed);
-    std::lock_guard lock(status_->mutex);
-    return status_->cluster_id.set(keyspaces.describe(KVS_KEYSPACE_DEFAULT).at("cluster_id"));
-  }
+  if (keyspaces.own() != KVS_KEYSPACE_DEFAULT)
+    return status_->is_auth_enforced.store(true, std::memory_order_relaxed);
   const auto take = [known = status_](const kvs_result& result) {
     sdk::guard(nullptr, [&] {
       if (result.status != KVS_OK) return;

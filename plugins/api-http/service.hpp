@@ -73,15 +73,15 @@ class Service final : public Context {
     WriteOnceString cluster_id;
   };
 
-  // Returns the value of X-Kvstore-Cluster. While it is unknown or the node belongs to no cluster,
-  // returns an empty string and queries the engine again in the background.
+  // Returns the value of X-Kvstore-Cluster. It is empty while the node belongs to no cluster.
   std::string_view cluster_id(const KeyspaceState& keyspace) {
     if (keyspace.group != 0) return keyspace.cluster_id;
-    if (!status_->cluster_id.is_known()) fetch_status();
+    if (!status_->cluster_id.is_known()) fetch_cluster_id();
     return status_->cluster_id.get();
   }
   // Returns `own` or, if that is 0, the newest value seen.
   static uint64_t newest(std::atomic<uint64_t>* seen, uint64_t own);
+  void fetch_cluster_id();
   void fetch_status();
   uint64_t share_of(const Request& request);
   void check_cluster(const Request& request, const Admission& admission);

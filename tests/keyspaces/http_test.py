@@ -181,6 +181,28 @@ def test_a_listener_serves_its_keyspace():
         ok(node, "GET", "/stats", **own)
 
 
+def test_the_first_requests_after_a_join_may_name_the_cluster():
+    with Cluster(1) as cluster:
+        leader = cluster[0]
+        pinned = {"X-Kvstore-Cluster": leader.status()["cluster_id"]}
+        for _ in range(4):  # the requests must overlap, which takes some luck
+            node = cluster.add_node(admit=False)
+            ok(leader, "POST", "/cluster/nodes", {"node_id": node.name, "address": node.raft_address})
+            wait_for("its promotion", lambda: sum(
+                member["role"] == "voter" for member in leader.status()["members"]) == len(cluster.nodes))
+            connections = [node.connect(node.http_port) for _ in range(32)]
+            for connection in connections:
+                connection.connect()
+            node.pause()
+            for connection in connections:
+                connection.request("PUT", "/api/v1/kv/k", "v", pinned)
+            node.resume()
+            for connection in connections:
+                with contextlib.closing(connection):
+                    response = connection.getresponse()
+                    assert response.status < 300, response.read()
+
+
 def test_a_new_keyspace_is_never_open():
     with Cluster(3, settings={"auth.hash_cost": 1}) as cluster:
         create(cluster[0], "older")
