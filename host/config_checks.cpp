@@ -1,5 +1,7 @@
 #include "host/config_checks.hpp"
 
+#include <algorithm>
+#include <array>
 #include <set>
 
 #include <kvstore/sdk/text/keyspace_name.hpp>
@@ -143,6 +145,30 @@ constexpr Constraint kConstraints[] = {{"bind_address", check_reachable},
                                        {"tls", [](const Config& c) { return check_tls(c.tls); }},
                                        {"raft", check_raft}};
 
+void warn_of_unused_limits(Config* c) {
+  constexpr std::array kSelectors{&RateLimitConfig::user, &RateLimitConfig::role,
+                                  &RateLimitConfig::address, &RateLimitConfig::keyspace};
+  const auto& limits = c->load.limits;
+  const auto pointer = [&](auto at) {
+    return "/load/limits/" + std::to_string(at - limits.begin());
+  };
+  for (auto limit = limits.begin(); limit != limits.end(); ++limit) {
+    const auto first = std::find_if(limits.begin(), limit, [&](const RateLimitConfig& earlier) {
+      return std::ranges::all_of(kSelectors, [&](auto field) {
+        return (earlier.*field).empty() || earlier.*field == (*limit).*field;
+      });
+    });
+    if (first != limit) {
+      c->warnings.push_back(pointer(limit) + " never applies, because " + pointer(first) +
+                            " matches its clients first");
+    } else if (std::ranges::any_of(kSelectors,
+                                   [&](auto field) { return (*limit).*field == "*"; })) {
+      c->warnings.push_back(pointer(limit) +
+                            ": \"*\" is not a wildcard; omit the field to match everyone");
+    }
+  }
+}
+
 }  // namespace
 
 std::string base_name(const std::string& plugin) {
@@ -202,6 +228,7 @@ void fill_names(Config* c) {
 }
 
 void add_warnings(Config* c) {
+  warn_of_unused_limits(c);
   const bool needs_tls = c->tls.mode(KVS_TLS_CLIENTS) == KVS_TLS_REQUIRED;
   for (const ApiChoice& api : c->apis) {
     if (is_monitoring(api.options_json) || (needs_tls && !is_option_on(api.options_json, "plain")))

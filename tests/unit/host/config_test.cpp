@@ -233,6 +233,16 @@ TEST_CASE("an API that listens beyond loopback causes a warning") {
   CHECK(with("apis.0.listen", "localhost:8081").warnings.empty());
 }
 
+TEST_CASE("a rate limit that can never apply causes a warning") {
+  using Warnings = std::vector<std::string>;
+  const auto warnings = [](const char* limits) { return with("load.limits", limits).warnings; };
+  CHECK(warnings(R"([{"user": "a", "keyspace": "k"}, {"user": "a"}, {"role": "r"}, {}])").empty());
+  CHECK(warnings(R"([{"user": "b"}, {"role": "r"}, {"role": "r", "user": "a"}])") ==
+        Warnings{"/load/limits/2 never applies, because /load/limits/1 matches its clients first"});
+  CHECK(warnings(R"([{"user": "*"}])") ==
+        Warnings{"/load/limits/0: \"*\" is not a wildcard; omit the field to match everyone"});
+}
+
 TEST_CASE("files that cannot be read") {
   ConfigBuilder builder;
   CHECK(builder.add_file("/nowhere/x.json").to_string() ==
