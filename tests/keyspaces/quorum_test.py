@@ -51,6 +51,7 @@ def test_the_best_survivor_and_the_hosts_go_on():
 
         said = client(behind, "cluster", "recover", "--lost=node3,node4")
         assert "the data of node2" in said and "no quorum: shared" in said, said
+        wait_for("its API, which starts after its Raft node", lambda: ahead.http("GET", "/livez"))
         equal(refusal(ahead, "GET", "/kv/k", headers={"X-Kvstore-Cluster": before["cluster_id"]})[1], "wrong_cluster")
         equal(refusal(behind, "GET", f"/kv/k?revision={before['revision']}"), (410, "compacted"))
         wait_for("the advice", lambda: "Let node3, node4 join first" in ok(ahead, "GET", "/keyspaces/shared").get("problem", ""))
