@@ -212,10 +212,7 @@ void reload(const char* cause, const std::vector<std::string>& arguments, const 
   server->set_policies(history_limits(line->config.history),
                        membership_policy(line->config.membership));
   set_load_options(line->config.load, server->load_options());
-  for (const std::string& warning : line->config.warnings) {
-    if (std::ranges::find(running.warnings, warning) == running.warnings.end())
-      KVS_LOG(kWarn, "config", "{}", warning);
-  }
+  for (const std::string& warning : line->config.warnings) KVS_LOG(kWarn, "config", "{}", warning);
   std::string restart;
   for (const std::string& key : changed_keys(running, line->config)) {
     if (needs_restart(key)) restart += (restart.empty() ? "" : ", ") + key;
