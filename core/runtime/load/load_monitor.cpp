@@ -110,7 +110,21 @@ void log_if_heavy(const UsageTable& prefixes, double seconds) {
 
 }  // namespace
 
+void LoadMonitor::collect(Shard* shard) {
+  std::unique_lock lock(shard->mutex);
+  const UsageTable sources = std::exchange(shard->sources, {});
+  lock.unlock();
+  for (const auto& [text, usage] : sources.largest(&Usage::calls, sources.size())) {
+    const Bytes label = text;
+    const size_t user = label.find('\0') + 1, user_end = label.find('\0', user);
+    current_.users.add(label.substr(user, user_end - user), usage);
+    current_.addresses.add(label.substr(0, user_end), usage);
+    current_.prefixes.add(label.substr(user), usage);
+  }
+}
+
 void LoadMonitor::advance(uint64_t now_ns) {
+  for (Shard& shard : shards_) collect(&shard);
   const uint64_t period = now_ns / kPeriodNs;
   if (period <= period_) return;
   previous_ = std::exchange(current_, {});
@@ -122,15 +136,23 @@ void LoadMonitor::advance(uint64_t now_ns) {
 }
 
 void LoadMonitor::add(const LoadSource& source, const Usage& usage, uint64_t now_ns) {
-  const ClientName& client = source.client;
-  const std::lock_guard lock(mutex_);
-  advance(now_ns);
-  current_.users.add(client.user, usage);
-  current_.addresses.add(label_.assign(client.address).append(1, '\0').append(client.user), usage);
-  label_.assign(client.user).append(1, '\0').append(source.operation);
+  if (now_ns / kPeriodNs > period_) {
+    const std::lock_guard lock(mutex_);
+    advance(now_ns);
+  }
+  static std::atomic<size_t> threads{0};
+  thread_local const size_t thread = threads++;
+  Shard& shard = shards_[thread % kShards];
+  std::unique_lock lock(shard.mutex);
+  std::string& label = shard.label.assign(source.client.address).append(1, '\0');
+  label.append(source.client.user).append(1, '\0').append(source.operation);
   if (source.range)
-    label_.append(1, '\0').append(folders_of(source.range->key, options_->prefix_depth));
-  current_.prefixes.add(label_, usage);
+    label.append(1, '\0').append(folders_of(source.range->key, options_->prefix_depth));
+  shard.sources.add(label, usage);
+  if (shard.sources.size() < kShardRows) return;
+  lock.unlock();
+  const std::lock_guard all(mutex_);
+  collect(&shard);
 }
 
 void LoadMonitor::record_if_slow(const LoadSource& source, const RequestCost& cost,

@@ -1,6 +1,8 @@
 // The recent load of one keyspace on one node: its sources, slow requests and lagging watches.
 #pragma once
 
+#include <array>
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <memory>
@@ -64,22 +66,33 @@ class LoadMonitor {
     UsageTable addresses;  // address, user
     UsageTable prefixes;   // user, operation and, with a range, the prefix
   };
+  // Usage that has not reached `current_` yet.  Threads rarely share one, so a call costs a single
+  // lookup in memory that no other core has touched.
+  struct alignas(64) Shard {
+    std::mutex mutex;    // guards the following; lock it after mutex_
+    UsageTable sources;  // address, user, operation and, with a range, the prefix
+    std::string label;   // a reused buffer
+  };
   struct SlowRequest {
     LoadSource source;
     RequestCost cost;
     uint64_t at_ns, unix_ms;
   };
 
+  static constexpr size_t kShards = 16, kShardRows = 128;
+
+  // Both need mutex_.
+  void collect(Shard* shard);
   void advance(uint64_t now_ns);
 
   const std::shared_ptr<const LoadOptions> options_;
   const std::string keyspace_;
   RateLimiter limiter_;
+  std::atomic<uint64_t> period_{0};  // changes under mutex_
+  std::array<Shard, kShards> shards_;
 
   std::mutex mutex_;  // guards the following
-  uint64_t period_ = 0;
   Period current_, previous_;
-  std::string label_;             // a reused buffer
   std::deque<SlowRequest> slow_;  // the newest first
   uint64_t skipped_slow_ = 0;     // since the newest
   std::vector<LaggingWatch> lagging_;

@@ -30,12 +30,12 @@ ClientName client_of(const kvs_call& call) {
 }
 
 RequestMeter::RequestMeter(LoadMonitor* monitor, const kvs_call& call, Bytes operation, Kind kind)
-    : monitor_(monitor),
-      was_counted_(call.exempt == 2),
+    : was_counted_(call.exempt == 2),
       kind_(kind == Kind::kLimited && call.exempt != 0 && !was_counted_ ? Kind::kExempt : kind),
-      source_{client_of(call), operation, {}},
+      phase_begin_ns_(boot_time_ns()),
       cost_{.queue_ns = call.queue_ns, .consensus_ns = call.consensus_ns},
-      phase_begin_ns_(boot_time_ns()) {}
+      monitor_(monitor),
+      source_{client_of(call), operation, {}} {}
 
 Status RequestMeter::admit(const kv::auth::Rules& rules, Bytes user, uint64_t* retry_after_ms) {
   ClientName& client = source_.client;

@@ -47,17 +47,18 @@ class RequestMeter {
   void charge(uint64_t now_ns);
   void report();
 
-  LoadMonitor* const monitor_;
+  // end_phase() often runs on another core, so what it needs comes first and is contiguous.
   const bool was_counted_;  // as a call; only its bytes can still refuse it
   const Kind kind_;
   bool is_running_ = false;
-  LoadSource source_;
-  RequestCost cost_;
-  std::shared_ptr<Allowance> allowance_;  // null: no limit
-  uint64_t charged_bytes_ = 0;
   uint64_t phase_begin_ns_;
   uint64_t reported_at_ns_ = phase_begin_ns_;
+  std::shared_ptr<Allowance> allowance_;  // null: no limit
+  RequestCost cost_;
+  uint64_t charged_bytes_ = 0;
   Usage reported_;
+  LoadMonitor* const monitor_;
+  LoadSource source_;
 };
 using MeterPtr = std::shared_ptr<RequestMeter>;
 

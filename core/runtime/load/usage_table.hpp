@@ -33,6 +33,7 @@ class UsageTable {
 
   void add(Bytes label, const Usage& usage);
   void add(const UsageTable& other);
+  size_t size() const { return rows_.size(); }
   // Returns at most `count` rows, in no particular order.
   std::vector<std::pair<std::string, Usage>> largest(Usage::Measure by, size_t count) const;
 

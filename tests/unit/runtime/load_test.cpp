@@ -1,5 +1,8 @@
 // Goal: the load's sums keep the largest sources, and rate limits admit exactly their rate.
 // Method: the parts alone, at their default sizes, with a given time.
+#include <thread>
+#include <vector>
+
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
@@ -98,6 +101,23 @@ TEST_CASE_FIXTURE(Monitored,
     now_ns += 10 * kSecond;
     CHECK(report(now_ns).empty());
   }
+}
+
+TEST_CASE_FIXTURE(Monitored, "a report has the calls of all threads, each counted once") {
+  constexpr int kThreads = 20, kCalls = 1'000;
+  std::vector<std::jthread> threads;
+  for (int thread = 0; thread < kThreads; ++thread) {
+    threads.emplace_back([this] {
+      for (int i = 0; i < kCalls; ++i)
+        monitor.add(get("app", std::to_string(i % 300) + "/key"), {.calls = 1}, kNow);
+    });
+  }
+  report(kNow);
+  threads.clear();
+  const nlohmann::json all = report(kNow + 5 * kSecond);  // they now belong to the previous period
+  CHECK(all["users"][0]["calls_per_s"] == kThreads * kCalls / 5);
+  CHECK(all["addresses"][0]["calls_per_s"] == kThreads * kCalls / 5);
+  CHECK(report(kNow + 10 * kSecond).empty());
 }
 
 TEST_CASE_FIXTURE(Monitored, "one client cannot fill the list of slow requests") {
