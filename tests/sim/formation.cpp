@@ -251,12 +251,16 @@ class Formation {
     serve();
   }
 
-  // Returns true if a majority of some configuration still has its disks.
+  // Returns true if some node can be elected: a majority of its configuration still has its
+  // disks, and no newer log.
   bool has_quorum() {
     for (size_t i = 0; i < cluster_.size(); ++i) {
       const raft::Configuration& configuration = cluster_[i].raft().configuration();
       size_t left = 0;
-      for (size_t k = 0; k < cluster_.size(); ++k) left += configuration.is_voter(cluster_[k].id());
+      for (size_t k = 0; k < cluster_.size(); ++k) {
+        left += configuration.is_voter(cluster_[k].id()) &&
+                cluster_[k].raft().log().last() <= cluster_[i].raft().log().last();
+      }
       if (left != 0 && left >= configuration.quorum()) return true;
     }
     return false;
