@@ -114,7 +114,7 @@ void LoadMonitor::collect(Shard* shard) {
   std::unique_lock lock(shard->mutex);
   const UsageTable sources = std::exchange(shard->sources, {});
   lock.unlock();
-  for (const auto& [text, usage] : sources.largest(&Usage::calls, sources.size())) {
+  for (const auto& [text, usage] : sources.rows()) {
     const Bytes label = text;
     const size_t user = label.find('\0') + 1, user_end = label.find('\0', user);
     current_.users.add(label.substr(user, user_end - user), usage);
@@ -149,7 +149,7 @@ void LoadMonitor::add(const LoadSource& source, const Usage& usage, uint64_t now
   if (source.range)
     label.append(1, '\0').append(folders_of(source.range->key, options_->prefix_depth));
   shard.sources.add(label, usage);
-  if (shard.sources.size() < kShardRows) return;
+  if (shard.sources.rows().size() < kShardRows) return;
   lock.unlock();
   const std::lock_guard all(mutex_);
   collect(&shard);

@@ -28,21 +28,21 @@ struct Usage {
 // usage. Not thread-safe.
 class UsageTable {
  public:
-  static constexpr size_t kRowsMax = 1'024;
-  static constexpr size_t kKeptRows = 128;
-
-  void add(Bytes label, const Usage& usage);
-  void add(const UsageTable& other);
-  size_t size() const { return rows_.size(); }
-  // Returns at most `count` rows, in no particular order.
-  std::vector<std::pair<std::string, Usage>> largest(Usage::Measure by, size_t count) const;
-
- private:
   struct Hash : std::hash<Bytes> {
     using is_transparent = void;
   };
   using Rows = std::unordered_map<std::string, Usage, Hash, std::equal_to<>>;
 
+  static constexpr size_t kRowsMax = 1'024;
+  static constexpr size_t kKeptRows = 128;
+
+  void add(Bytes label, const Usage& usage);
+  void add(const UsageTable& other);
+  const Rows& rows() const { return rows_; }
+  // Returns at most `count` rows, in no particular order.
+  std::vector<std::pair<std::string, Usage>> largest(Usage::Measure by, size_t count) const;
+
+ private:
   void drop_small_rows();
 
   Rows rows_;
