@@ -1,4 +1,4 @@
-// What seeks have learned about the ends of the tables in one snapshot.
+// A cache of upper bounds for the keys of each table in one snapshot.
 #pragma once
 
 #include <array>
