@@ -63,7 +63,7 @@ def test_three_pages_of_pods():
 
 
 def test_a_sorted_page_of_large_nodes():
-    check_pages(1, 55_000, 256 * MIB, sort_target="MOD")
+    check_pages(1, 55_000, 96 * MIB, sort_target="MOD")
 
 
 def test_each_kind_of_response_can_exceed_the_memory_limit():

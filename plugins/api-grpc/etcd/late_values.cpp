@@ -4,6 +4,7 @@
 #include <memory>
 #include <random>
 #include <utility>
+#include <vector>
 
 namespace kvstore::grpc::etcd {
 namespace {
@@ -13,6 +14,8 @@ constexpr size_t kMarkerBytes = 5 * RangeFormat::kValueAlignment;
 constexpr size_t kPlaceholderBytes = kMarkerBytes + 4 * RangeFormat::kValueAlignment;
 // The memory of an entry of values_, apart from its key.
 constexpr uint64_t kLateValueBytes = 160;
+// A smaller value is cheaper to copy than to replace.
+constexpr uint64_t kMovedValueBytesMin = 1 << 10;
 // A response may always hold this much.
 constexpr uint64_t kHeldBytesMin = 8 << 10;
 constexpr uint64_t kLatePieceBytesMax = 1 << 20;
@@ -36,12 +39,34 @@ void LateValues::defer(mvccpb::KeyValue* item, uint64_t value_bytes, uint64_t re
   if (has_steps_ && !reads_.empty() &&
       static_cast<uint64_t>(item->mod_revision()) <= reads_.begin()->first)
     revision = reads_.begin()->first;
+  call_.reserve_memory(kLateValueBytes + item->key().size());
+  reads_.try_emplace(revision, call_, read_options(KVS_READ_STALE, revision), ReadCost::kScan);
+  item->set_value(add_placeholder({item->key(), revision, value_bytes}));
+}
+
+std::string LateValues::add_placeholder(Value value) {
   std::string placeholder = marker_ + std::to_string(values_.size());
   placeholder.resize(kPlaceholderBytes);
-  call_.reserve_memory(kLateValueBytes + item->key().size());
-  values_[encoded(placeholder)] = {item->key(), revision, value_bytes};
-  reads_.try_emplace(revision, call_, read_options(KVS_READ_STALE, revision), ReadCost::kScan);
-  item->set_value(std::move(placeholder));
+  values_[encoded(placeholder)] = std::move(value);
+  return placeholder;
+}
+
+// Moves the large values out of the message, so that encoding it does not copy them.
+void LateValues::hold_values(Message* message) {
+  if (auto* const item = google::protobuf::DynamicCastToGenerated<mvccpb::KeyValue>(message)) {
+    const uint64_t bytes = item->value().size();
+    if (bytes < kMovedValueBytesMin) return;
+    return item->set_value(add_placeholder({{}, 0, bytes, std::move(*item->mutable_value())}));
+  }
+  const google::protobuf::Reflection& reflection = *message->GetReflection();
+  std::vector<const google::protobuf::FieldDescriptor*> fields;
+  reflection.ListFields(*message, &fields);
+  for (const auto* field : fields) {
+    if (field->message_type() == nullptr) continue;
+    if (!field->is_repeated()) hold_values(reflection.MutableMessage(message, field));
+    for (int i = 0; field->is_repeated() && i < reflection.FieldSize(*message, field); ++i)
+      hold_values(reflection.MutableRepeatedMessage(message, field, i));
+  }
 }
 
 void LateValues::keep(Reader* reader) {
@@ -72,20 +97,24 @@ const LateValues::Value& LateValues::value_at(size_t placeholder) const {
 
 // A limit may have removed some of the placeholders from the response.
 void LateValues::encode(Message* response) {
-  text_ = format_.encode(*response, [this](std::string_view field) -> uint64_t {
+  hold_values(response);
+  std::unique_ptr<Message> taken(response->New());
+  response->GetReflection()->Swap(response, taken.get());
+  text_ = format_.encode(std::move(taken), [this](std::string_view field) -> uint64_t {
     return is_deferred(field) ? values_.at(encoded(field)).bytes : field.size();
   });
-  // Clear() would keep the memory.
-  response->GetReflection()->Swap(response, std::unique_ptr<Message>(response->New()).get());
   position_.placeholder = find_placeholder(0);
   rest_bytes_ = text_.size();
   held_bytes_ = text_.capacity();
   const size_t placeholder_bytes = format_.encoded_value_bytes(kPlaceholderBytes);
   decltype(values_) used;
   for (size_t at = position_.placeholder; at != text_.size(); at = find_placeholder(at + 1)) {
-    const Value& value = used[text_.substr(at, placeholder_bytes)] = value_at(at);
+    const std::string placeholder = text_.substr(at, placeholder_bytes);
+    used.insert(values_.extract(placeholder));
+    const Value& value = used.at(placeholder);
+    if (value.held.empty()) stored_end_ = at + 1;
     rest_bytes_ += format_.encoded_value_bytes(value.bytes) - placeholder_bytes;
-    held_bytes_ += kLateValueBytes + value.key.size();
+    held_bytes_ += kLateValueBytes + value.key.size() + value.held.size();
   }
   values_ = std::move(used);
 }
@@ -95,7 +124,7 @@ Task<> LateValues::send_pieces(Message* response) {
   const auto prepare = [&] { encode(response); };
   const auto read_piece = [&](const Reader& reader) {
     piece = next_piece(&reader);
-    return position_.placeholder != text_.size() && held_revisions_.contains(reader.revision());
+    return needs_readers() && held_revisions_.contains(reader.revision());
   };
   const auto release = [this] {
     for (auto& [revision, read] : reads_) read.release();
@@ -111,10 +140,10 @@ Task<> LateValues::send_pieces(Message* response) {
   call_.release_memory();
   call_.check_room(held_bytes_);
   call_.charge_piece(held_bytes_);
-  if (position_.placeholder == text_.size()) release();
+  if (!needs_readers()) release();
   while (rest_bytes_ != 0) {
     co_await await_client(call_, release);
-    if (position_.placeholder == text_.size()) {
+    if (!needs_readers() || !value_at(position_.placeholder).held.empty()) {
       piece = next_piece(nullptr);
     } else {
       HeldRead& read = reads_.at(value_at(position_.placeholder).revision);
@@ -147,10 +176,15 @@ std::string LateValues::next_piece(const Reader* reader) {
       continue;
     }
     const Value& value = value_at(at.placeholder);
-    if (reader == nullptr || value.revision != reader->revision()) break;
-    part.clear();
-    reader->read_value(value.key, at.value_offset, room - room % RangeFormat::kValueAlignment,
-                       &part);
+    const uint64_t part_bytes = room - room % RangeFormat::kValueAlignment;
+    if (!value.held.empty()) {
+      part.assign(value.held, at.value_offset, part_bytes);
+    } else if (reader != nullptr && value.revision == reader->revision()) {
+      part.clear();
+      reader->read_value(value.key, at.value_offset, part_bytes, &part);
+    } else {
+      break;
+    }
     if (part.empty()) throw EngineError(KVS_E_CORRUPT, "a value is shorter than its recorded size");
     format_.append_value(part, &out);
     at.value_offset += part.size();

@@ -49,6 +49,7 @@ class LateValues {
   struct Value {
     std::string key;
     uint64_t revision, bytes;
+    std::string held{};  // the value, unless it is read from the store
   };
   struct Position {
     size_t text = 0;            // the next byte of text_
@@ -59,6 +60,9 @@ class LateValues {
   std::string encoded(std::string_view value) const;
   size_t find_placeholder(size_t from) const;
   const Value& value_at(size_t placeholder) const;
+  bool needs_readers() const { return position_.placeholder < stored_end_; }
+  std::string add_placeholder(Value value);
+  void hold_values(Message* message);
   void encode(Message* response);
   Task<> send_pieces(Message* response);
   std::string next_piece(const Reader* reader);
@@ -71,6 +75,7 @@ class LateValues {
   std::map<uint64_t, HeldRead> reads_;                // by revision
   std::string text_;                                  // the encoded response
   Position position_;
+  size_t stored_end_ = 0;  // follows the last placeholder whose value is read from the store
   uint64_t rest_bytes_ = 0;
   uint64_t held_bytes_ = 0;            // the memory of text_ and values_
   std::set<uint64_t> held_revisions_;  // whose readers are kept

@@ -43,8 +43,8 @@ class JsonRange final : public RangeFormat {
     out->push_back('}');
   }
 
-  std::string encode(const Message& response, const FinalBytes&) const override {
-    return encode_message(response);
+  std::string encode(std::unique_ptr<Message> response, const FinalBytes&) const override {
+    return encode_message(*response);
   }
 
  private:

@@ -45,12 +45,17 @@ class ProtobufRange final : public RangeFormat {
     append_number(Response::kCountFieldNumber, count, out);
   }
 
-  std::string encode(const Message& response, const FinalBytes& final_bytes) const override {
-    std::string body, prefix;
-    append_prefix(correct_lengths(response.SerializeAsString(), *response.GetDescriptor(),
-                                  final_bytes, &body),
-                  &prefix);
-    return prefix + body;
+  // The values exist at most twice at any time.
+  std::string encode(std::unique_ptr<Message> response,
+                     const FinalBytes& final_bytes) const override {
+    const google::protobuf::Descriptor& type = *response->GetDescriptor();
+    const std::string message = response->SerializeAsString();
+    response.reset();
+    std::string out, prefix;
+    out.reserve(kPrefixBytes + message.size() + message.size() / 8);  // lengths can take more bytes
+    append_prefix(correct_lengths(message, type, final_bytes, &out), &prefix);
+    out.insert(0, prefix);
+    return out;
   }
 
  private:
@@ -58,31 +63,30 @@ class ProtobufRange final : public RangeFormat {
   using Item = mvccpb::KeyValue;
   using Output = google::protobuf::io::CodedOutputStream;
 
-  // Copies a message to `out`, which is empty, and returns its final size.  The responses of the KV
-  // service have only varints and fields with a length.
+  // Appends a message to `out`, and returns its final size.  The responses of the KV service have
+  // only varints and fields with a length.
   static uint64_t correct_lengths(std::string_view message,
                                   const google::protobuf::Descriptor& type,
                                   const FinalBytes& final_bytes, std::string* out) {
-    uint64_t growth = 0;  // wraps around to subtract
+    uint64_t total = 0;
     while (!message.empty()) {
       const auto tag = static_cast<int>(take_varint(&message));
-      const uint64_t number = take_varint(&message);
-      if (tag % 8 == 0) {
-        append_tagged(tag, number, out);
-        continue;
+      uint64_t number = take_varint(&message);
+      const size_t begin = out->size();
+      if (tag % 8 != 0) {
+        const std::string_view field = take_bytes(&message, number);
+        const auto* const nested = type.FindFieldByNumber(tag / 8)->message_type();
+        if (nested == nullptr) out->append(field);
+        number = nested == nullptr ? final_bytes(field)
+                                   : correct_lengths(field, *nested, final_bytes, out);
+        total += number;
       }
-      const std::string_view field = take_bytes(&message, number);
-      const auto* const nested_type = type.FindFieldByNumber(tag / 8)->message_type();
-      std::string nested;
-      const uint64_t length = nested_type != nullptr
-                                  ? correct_lengths(field, *nested_type, final_bytes, &nested)
-                                  : final_bytes(field);
-      const std::string_view content = nested_type != nullptr ? std::string_view(nested) : field;
-      append_tagged(tag, length, out);
-      out->append(content);
-      growth += length - content.size();
+      std::string header;
+      append_tagged(tag, number, &header);
+      out->insert(begin, header);
+      total += header.size();
     }
-    return out->size() + growth;
+    return total;
   }
 
   // proto3 omits a field that is zero or empty.

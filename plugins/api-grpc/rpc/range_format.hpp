@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 #include <string_view>
 
@@ -32,7 +33,7 @@ class RangeFormat {
   // Encodes any response whose bytes fields will still be replaced.  `final_bytes` returns the size
   // that one will have.  Throws Status if the response is too large.
   using FinalBytes = std::function<uint64_t(std::string_view field)>;
-  virtual std::string encode(const google::protobuf::Message& response,
+  virtual std::string encode(std::unique_ptr<google::protobuf::Message> response,
                              const FinalBytes& final_bytes) const = 0;
 
  protected:
