@@ -73,6 +73,20 @@ def test_applied_writes_need_no_salvage():
         equal(restored_keys(cluster, survivor), KEYS)
 
 
+def test_a_crash_under_load_loses_no_revision_but_the_last():
+    with Cluster(3) as cluster:
+        leader, (survivor, other) = cluster.leader(), cluster.followers()
+        other.kill()  # each write now waits for the survivor's log
+        for _ in range(KEYS):
+            write_keys(leader, 1)
+            shown = survivor.kv.Range(key=b"k/0").header.revision
+        write_keys(leader, 1)
+        for node in survivor, leader:
+            node.kill()
+        survivor.start()
+        assert survivor.kv.Range(key=b"k/0", serializable=True).header.revision in (shown, shown + 1)
+
+
 def test_salvaged_node_never_rejoins():
     def check_refused(text):
         done = subprocess.run(list(map(str, node.command())), capture_output=True, text=True,

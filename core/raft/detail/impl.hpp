@@ -257,7 +257,8 @@ struct RaftNode::Impl {
   bool hard_state_changed_ = false;   // term or vote, in this step
   uint64_t hard_state_sequence_ = 0;  // the write that holds the current term and vote
   Index commit_written_;
-  bool commit_hint_due_ = false;
+  uint64_t written_tick_ = 0;     // of the last write
+  bool commit_hint_due_ = false;  // no other write has carried it for a heartbeat interval
   struct Deferred {
     uint64_t sequence;
     Message message;

@@ -1,5 +1,6 @@
 // Log writes, and messages that wait until they are durable.
 #include <algorithm>
+#include <utility>
 
 #include "raft/detail/impl.hpp"
 
@@ -45,13 +46,15 @@ void RaftNode::Impl::truncate_log(Index from) {
 
 void RaftNode::Impl::flush_write() {
   pending_.must_sync = hard_state_changed_ || pending_.truncate_from || !pending_.entries.empty();
-  if (!pending_.must_sync && !commit_hint_due_) return;
+  const bool is_hint_due = std::exchange(commit_hint_due_, false);
+  if (!pending_.must_sync && !is_hint_due) return;
   // Cap the hint at the durable index.  Otherwise, after a crash, it could cover a stale entry
   // whose replacement was lost.
-  commit_written_ = std::max(commit_written_, std::min(commit_, writes_.durable()));
-  if (hard_state_changed_ || commit_hint_due_)
-    pending_.hard_state = HardState{term_, voted_for_, commit_written_};
-  hard_state_changed_ = commit_hint_due_ = false;
+  const Index hint = std::max(commit_written_, std::min(commit_, writes_.durable()));
+  if (std::exchange(hard_state_changed_, false) || hint != commit_written_)
+    pending_.hard_state = HardState{term_, voted_for_, hint};
+  commit_written_ = hint;
+  written_tick_ = ticks_;
 
   KVS_ASSERT(pending_.entries.empty() || pending_.entries.back().id == log_.last());
   pending_.sequence = writes_.next_sequence();

@@ -9,9 +9,8 @@ void RaftNode::Impl::handle(Tick&) {
   ++ticks_;
   apply_load_failed_ = false;
   expire_forwarded_reads();
-  if (ticks_ % options_.heartbeat_ticks == 0 &&
-      std::min(commit_, writes_.durable()) > commit_written_)
-    commit_hint_due_ = true;
+  commit_hint_due_ = ticks_ - written_tick_ >= options_.heartbeat_ticks &&
+                     std::min(commit_, writes_.durable()) > commit_written_;
   if (role_ == Role::kLeader)
     tick_leader();
   else
