@@ -49,6 +49,7 @@ class BlockFile {
 
   const std::string& path() const { return path_; }
   uint64_t size() const { return size_; }
+  const sdk::Fd& fd() const { return fd_; }
 
   // Writes the buffer, padded with zeros to whole blocks.  `at` must be a multiple of kBlockBytes.
   // Durable on return.  Blocks while the disk is full.

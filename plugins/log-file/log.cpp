@@ -5,6 +5,8 @@
 #include <filesystem>
 #include <limits>
 #include <optional>
+#include <system_error>
+#include <utility>
 #include <vector>
 
 #include <kvstore/sdk/file.hpp>
@@ -24,12 +26,16 @@ namespace fs = std::filesystem;
 constexpr const char* kSegments = "/file-log";
 // Writes without KVS_LOG_SYNC are buffered in memory up to this size.
 constexpr uint64_t kUnsyncedBytesMax = 1u << 20;
-// The active segment is extended with zeros in steps of this size.  Writes wait for each step.
-constexpr uint64_t kExtendBytes = 256u << 10;
+// A write that extends the file preallocates space for this many average frames, and at least
+// kExtendBytesMin.  It waits for that, so larger steps would cause stalls.
+constexpr uint64_t kExtendFrames = 8;
+constexpr uint64_t kExtendBytesMin = 32u << 10;
 // Preallocation writes every byte twice, which pays only while recent frames average less.
 constexpr uint64_t kSmallFrameBytes = 32u << 10;
 // Nothing is preallocated on a disk with less free space.
 constexpr uint64_t kExtendFreeBytesMin = 32u << 20;
+// With less free space, removed segments are freed at once.
+constexpr uint64_t kGradualFreeBytesMin = 1u << 30;
 // A smaller segment is not closed early, and none is with less free space.
 constexpr uint64_t kEarlyCloseBytesMin = 1u << 20;
 
@@ -226,28 +232,26 @@ void Log::flush() {
   header.records_crc32c = crc32c(tail_.data() + records, header.records_bytes);
   header.crc32c = crc32c(&header, offsetof(FrameHeader, crc32c));
   std::memcpy(tail_.data() + at, &header, sizeof header);
-  active().file().write(tail_begin_, tail_);
-  {
-    std::lock_guard lock(mutex_);
-    tail_.resize(round_up(tail_.size(), kFrameUnit));
-    const uint64_t full = round_down(tail_.size(), kBlockBytes);
-    tail_.drop_front(full);
-    tail_begin_ += full;
-    frame_ = 0;
-  }
+  const size_t size = round_up(tail_.size(), kFrameUnit);
   average_frame_bytes_ = (7 * average_frame_bytes_ + header.records_bytes) / 8;
-  if (average_frame_bytes_ < kSmallFrameBytes) extend();
+  if (tail_end() > active().file().size()) preallocate();
+  active().file().write(tail_begin_, tail_);
+  std::lock_guard lock(mutex_);
+  tail_.resize(size);
+  const uint64_t full = round_down(size, kBlockBytes);
+  tail_.drop_front(full);
+  tail_begin_ += full;
+  frame_ = 0;
 }
 
-// Preallocates space.  Overwriting it changes no file metadata, so it is cheaper than appending.
-void Log::extend() {
-  const uint64_t bytes = std::min(kExtendBytes, segment_bytes_);
-  BlockFile& file = active().file();
-  if (file.size() >= std::min(tail_end() + bytes / 2, segment_bytes_)) return;
-  if (sdk::free_bytes(path_) < kExtendFreeBytesMin) return;
-  BlockBuffer zeros;
-  zeros.resize(bytes);
-  file.write(file.size(), zeros);
+// Adds zeros to the write.  Overwriting them changes no metadata, so it is cheaper than appending.
+void Log::preallocate() {
+  if (average_frame_bytes_ >= kSmallFrameBytes || sdk::free_bytes(path_) < kExtendFreeBytesMin)
+    return;
+  const uint64_t wanted = std::max(kExtendBytesMin, kExtendFrames * average_frame_bytes_);
+  const uint64_t room = segment_bytes_ - std::min(segment_bytes_, tail_end());
+  std::lock_guard lock(mutex_);
+  tail_.resize(tail_.size() + std::min(wanted, room));
 }
 
 void Log::compact(const kvs_log_id& upto) {
@@ -281,11 +285,29 @@ void Log::reset(const kvs_log_id& base) {
 void Log::remove_dead_segments() {
   const uint32_t first_live =
       contents_.places.empty() ? active().header().number : contents_.places.front().segment;
+  std::vector<std::shared_ptr<Segment>> removed;
   while (segments_.front()->header().number < first_live) {
     const std::string path = segments_.front()->file().path();
     if (::unlink(path.c_str()) != 0) throw sdk::system_error("remove", path, errno);
     std::lock_guard lock(mutex_);
+    removed.push_back(std::move(segments_.front()));
     segments_.pop_front();
+  }
+  if (!removed.empty() && sdk::free_bytes(path_) >= kGradualFreeBytesMin)
+    free_in_background(std::move(removed));
+}
+
+void Log::free_in_background(std::vector<std::shared_ptr<Segment>> removed) {
+  sdk::sync_dir(path_);  // a truncated segment must not come back after a crash
+  try {
+    freeing_ = std::jthread([removed = std::move(removed)](const std::stop_token& stop) mutable {
+      for (; !removed.empty(); removed.pop_back()) {
+        if (removed.back().use_count() > 1) continue;  // a reader still has it
+        sdk::free_gradually(removed.back()->file().fd(), [&] { return stop.stop_requested(); });
+      }
+    });
+  } catch (const std::system_error&) {
+    // The process cannot create a thread, so the files have been closed here.
   }
 }
 

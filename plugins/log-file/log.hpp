@@ -7,6 +7,8 @@
 #include <mutex>
 #include <string>
 #include <string_view>
+#include <thread>
+#include <vector>
 
 #include <kvstore/sdk/garbage_share.hpp>
 #include <kvstore/sdk/log_table.hpp>
@@ -43,9 +45,10 @@ class Log {
   void make_room(uint64_t records_bytes);
   void add(RecordHeader record, std::string_view data);
   void flush();
-  void extend();
+  void preallocate();
   void begin_segment();
   void remove_dead_segments();
+  void free_in_background(std::vector<std::shared_ptr<Segment>> removed);
 
   const std::string path_;
   const uint64_t segment_bytes_;
@@ -54,6 +57,7 @@ class Log {
   uint64_t log_id_ = 0;
   SyncedMark synced_;
   uint64_t average_frame_bytes_ = 0;  // only the writer uses it
+  std::jthread freeing_;              // replacing it makes it hurry, and waits for it
 
   // Changed by the writer only, under the mutex.
   mutable std::mutex mutex_;

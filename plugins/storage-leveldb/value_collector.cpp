@@ -129,7 +129,15 @@ void ValueCollector::run() {
 
 // Closing a removed file frees its space, which takes too long for a reader's thread.
 void ValueCollector::close_removed_files() {
-  std::erase_if(removed_, [](const auto& file) { return file.use_count() == 1; });
+  const auto must_hurry = [this] {
+    return stopping_ || is_awaited_ || sdk::free_bytes(state_.current().db->dir()) < kScarceBytes;
+  };
+  for (std::shared_ptr<ValueFile>& file : removed_) {
+    if (file.use_count() > 1) continue;
+    sdk::free_gradually(file->fd(), must_hurry);
+    file.reset();
+  }
+  std::erase(removed_, nullptr);
   std::erase_if(pinned_, [](const Pinned& pinned) { return pinned.file.expired(); });
 }
 

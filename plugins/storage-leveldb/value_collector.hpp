@@ -96,7 +96,7 @@ class ValueCollector {
 
   std::mutex mutex_;
   std::condition_variable wake_;
-  bool is_awaited_ = false;  // the writer waits for a pass
+  std::atomic<bool> is_awaited_{false};  // the writer waits for a pass
   std::atomic<bool> stopping_{false};
   std::thread thread_;
 };

@@ -51,6 +51,7 @@ class ValueFile {
 
   const std::string& path() const { return path_; }
   uint64_t bytes() const { return bytes_; }
+  const sdk::Fd& fd() const { return fd_; }
 
   // Consumes `parts`.
   void append(std::vector<iovec>* parts);

@@ -1,9 +1,11 @@
 // Goal: after a crash, an interrupted write is discarded, and damage is never mistaken for one.
 // Method: copy the directory of an open log to simulate a kill, then damage the copy and open it.
+#include <chrono>
 #include <filesystem>
 #include <fstream>
 #include <functional>
 #include <string>
+#include <thread>
 
 #include <doctest/doctest.h>
 
@@ -185,6 +187,35 @@ TEST_CASE("segments roll over and are deleted when their entries are compacted")
   uint64_t term = 0;
   CHECK(f.log->term(51, &term) == KVS_OK);
   CHECK(term == 1);
+}
+
+TEST_CASE("a small write preallocates little") {
+  Fixture f;
+  Fixture::append(*f.log);
+  const uint64_t size = fs::file_size(Fixture::segment(f.dir, 1));
+  CHECK(size < (64 << 10));
+  for (int i = 0; i < 8; ++i) Fixture::append(*f.log);
+  CHECK(fs::file_size(Fixture::segment(f.dir, 1)) == size);
+  for (int i = 0; i < 20; ++i) Fixture::append(*f.log);
+  CHECK(fs::file_size(Fixture::segment(f.dir, 1)) == 65536);
+}
+
+TEST_CASE("a removed segment is freed in steps, unless it has another name") {
+  const test::TempDir temp("log-file");
+  sdk::FailureLatch latch;
+  Log log({test::quiet_host(), temp.path(), true, sdk::slice("{}"), latch});
+  for (int i = 0; i < 130; ++i) Fixture::append(log, 1 << 20);
+  const sdk::Fd first = sdk::Fd::open(Fixture::segment(temp.path(), 1), O_RDONLY);
+  const std::string copy = temp.path() + "/copy";
+  fs::create_hard_link(Fixture::segment(temp.path(), 2), copy);
+  const uint64_t size = fs::file_size(copy);
+  REQUIRE_MESSAGE(sdk::free_bytes(temp.path()) >= (1 << 30), "this test needs 1 GiB of free space");
+  log.compact(log.state().last);
+  const auto is_freed = [&] { return ::lseek(first.get(), 0, SEEK_END) <= (4 << 20); };
+  for (int i = 0; i < 6000 && !is_freed(); ++i)
+    std::this_thread::sleep_for(std::chrono::milliseconds(10));
+  CHECK(is_freed());
+  CHECK(fs::file_size(copy) == size);  // the newer segment had its turn first
 }
 
 TEST_CASE("repeated starts use no additional space") {

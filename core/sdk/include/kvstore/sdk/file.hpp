@@ -1,6 +1,7 @@
 // Durable operations on files and directories, for storage plugins.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cerrno>
 #include <chrono>
@@ -149,6 +150,24 @@ inline void sync_dir(const std::string& path) {
 inline void sync_file(const std::string& path) {
   Fd fd = Fd::open(path, O_RDONLY);
   if (::fdatasync(fd.get()) != 0) throw system_error("sync", path, errno);
+}
+
+// Truncates a removed file in steps, until one step is left or `must_hurry()` returns true. Closing
+// it then frees the rest.  Freeing a large file at once would stall a disk that discards blocks.
+// No thread may read the file any more, and a crash must not make it needed again.  Ignores errors,
+// and a file that still has a name.
+template <typename MustHurry>
+void free_gradually(const Fd& fd, MustHurry must_hurry) {
+  constexpr off_t kStepBytes = 4 << 20;
+  struct stat status {};
+  if (::fstat(fd.get(), &status) != 0 || status.st_nlink != 0) return;
+  for (off_t size = status.st_size - kStepBytes; size > 0 && !must_hurry(); size -= kStepBytes) {
+    const auto begin = std::chrono::steady_clock::now();
+    if (::ftruncate(fd.get(), size) != 0) return;
+    // Pause for as long as the step took, unless it has waited for a stalled disk.
+    constexpr std::chrono::nanoseconds kPauseMax = std::chrono::milliseconds(20);
+    std::this_thread::sleep_for(std::min(std::chrono::steady_clock::now() - begin, kPauseMax));
+  }
 }
 
 // Creates a directory and any missing parents.  All are durable on return, including those left by
