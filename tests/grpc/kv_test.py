@@ -71,6 +71,8 @@ def test_a_key_above_a_lowered_limit_stays_readable():
         node.stop()
         del node.settings["limits.key_bytes_max"]
         node.restart()
+        page = node.kv.Range(key=b"s", range_end=b"t", limit=1)
+        equal((page.count, page.more), (1, False))
         node.etcdctl("user", "add", "root:secret")
         node.etcdctl("user", "add", "app:secret")
         node.etcdctl("user", "grant-role", "root", "root")

@@ -91,13 +91,16 @@ uint64_t count_for_page(Call& call, const Reader& reader, const pb::RangeRequest
                         const std::string& last_key, uint64_t page_keys) {
   CountCache& cache = call.keyspace().counts;
   CountCache::Range range{reader.revision(), request.key(), request.range_end()};
-  std::optional<uint64_t> count = cache.find(range);
-  if (!count) count = reader.count(to_engine_range(range.key, range.end));
-  if (request.sort_order() != pb::RangeRequest::DESCEND && *count > page_keys) {
-    range.key = last_key + '\0';
-    cache.add(std::move(range), *count - page_keys);
-  }
-  return *count;
+  const std::optional<uint64_t> known = cache.find(range);
+  // A key that was stored under a higher limit cannot be a bound.
+  const bool continues = request.sort_order() != pb::RangeRequest::DESCEND &&
+                         last_key.size() <= call.context().engine.limits().key_bytes_max;
+  if (!continues) return known ? *known : reader.count(to_engine_range(range.key, range.end));
+  range.key = last_key + '\0';
+  const uint64_t rest =
+      known ? *known - page_keys : reader.count(to_engine_range(range.key, range.end));
+  if (rest != 0) cache.add(std::move(range), rest);
+  return page_keys + rest;
 }
 
 bool lists_in_key_order(const pb::RangeRequest& request) {
