@@ -108,12 +108,23 @@ void MergingIterator::seek_all(KeyRange keys) {
 // Moves to the first stored key at or after `boundary`, or in reverse to the last one before it.
 void MergingIterator::seek_database(std::string_view boundary) {
   stored_->Seek(to_leveldb(boundary));
-  if (!stored_->status().ok()) return;
-  if (reverse_) return stored_->Valid() ? stored_->Prev() : stored_->SeekToLast();
+  if (!stored_->status().ok()) return stored_key_.reset();
+  if (reverse_) stored_->Valid() ? stored_->Prev() : stored_->SeekToLast();
+  read_stored_key();
+  if (reverse_) return;
   const auto table = static_cast<char>(table_);
   // The empty iterator says nothing about the keys below lower_.
   if (boundary[0] == table && (!stored_->Valid() || stored_->key()[0] != table))
     ends_.note_end_before(table_, std::max<std::string_view>(boundary.substr(1), lower_));
+}
+
+// Call after each move of `stored_`.  It has started within the bounds, so only one needs a check.
+void MergingIterator::read_stored_key() {
+  stored_key_.reset();
+  if (!stored_->Valid()) return;
+  const std::string_view stored = to_view(stored_->key()), key = stored.substr(1);
+  if (stored[0] != static_cast<char>(table_)) return;
+  if (reverse_ ? key >= lower_ : KeyRange{lower_, upper_}.ends_after(key)) stored_key_ = key;
 }
 
 void MergingIterator::next() {
@@ -126,13 +137,11 @@ std::string_view MergingIterator::value() const {
 }
 
 bool MergingIterator::has_key(size_t layer) const {
-  if (layer != kDatabase) return cursors_[layer].valid();
-  return stored_->Valid() && stored_->key()[0] == static_cast<char>(table_) &&
-         KeyRange{lower_, upper_}.contains(key_of(layer));
+  return layer == kDatabase ? stored_key_.has_value() : cursors_[layer].valid();
 }
 
 std::string_view MergingIterator::key_of(size_t layer) const {
-  return layer == kDatabase ? to_view(stored_->key()).substr(1) : cursors_[layer].key();
+  return layer == kDatabase ? *stored_key_ : cursors_[layer].key();
 }
 
 // Returns the newest of the layers whose key comes first.
@@ -167,6 +176,7 @@ void MergingIterator::skip_key() {
       cursors_[layer].next();
     } else {
       reverse_ ? stored_->Prev() : stored_->Next();
+      read_stored_key();
     }
   }
 }

@@ -4,6 +4,7 @@
 #include <array>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -64,6 +65,7 @@ class MergingIterator {
 
   void seek_all(KeyRange keys);
   void seek_database(std::string_view boundary);
+  void read_stored_key();
   bool has_key(size_t layer) const;
   std::string_view key_of(size_t layer) const;
   size_t nearest_layer() const;
@@ -80,7 +82,8 @@ class MergingIterator {
   std::array<std::vector<KeyRange>, kDatabase> deleted_;
   TableEnds& ends_;
   std::unique_ptr<leveldb::Iterator> stored_;
-  size_t layer_ = kNone;  // the layer of the current pair
+  std::optional<std::string_view> stored_key_;  // its key, unless it has left the bounds
+  size_t layer_ = kNone;                        // the layer of the current pair
 };
 
 }  // namespace kvstore::storage_leveldb
