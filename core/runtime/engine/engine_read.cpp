@@ -76,9 +76,9 @@ namespace {
 // Counts its lifetime as the storage time of a reader.
 class MeteredRead {
  public:
-  MeteredRead(const kvs_reader* r, Bytes operation, const kv::Range& range) : meter_(*r->meter) {
+  MeteredRead(const kvs_reader* r, Bytes operation, kv::Range range) : meter_(*r->meter) {
     meter_.end_phase(meter_.is_described() ? &RequestCost::sending_ns : &RequestCost::queue_ns);
-    meter_.describe(operation, range);
+    meter_.describe(operation, std::move(range));
   }
   MeteredRead(const kvs_reader* r, const kvs_slice& key)
       : MeteredRead(r, "get",

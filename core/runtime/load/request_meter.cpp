@@ -58,12 +58,6 @@ Status RequestMeter::admit(const kv::auth::Rules& rules, Bytes user, uint64_t* r
           Reason::kRateLimited};
 }
 
-void RequestMeter::describe(Bytes operation, const kv::Range& range) {
-  if (is_described()) return;
-  source_.operation = operation;
-  source_.range = range;
-}
-
 void RequestMeter::describe(const kv::Txn& txn) {
   kv::for_each_op(txn, [this](const kv::Op& op) {
     add(0, op.range.key.size() + op.value.size() + op.upload_bytes);

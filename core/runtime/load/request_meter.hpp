@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <utility>
 
 #include <kvstore/abi/api.h>
 
@@ -32,7 +33,12 @@ class RequestMeter {
   Status admit(const kv::auth::Rules& rules, Bytes user, uint64_t* retry_after_ms);
 
   // Only the first call has an effect.
-  void describe(Bytes operation, const kv::Range& range);
+  template <typename Range>
+  void describe(Bytes operation, Range&& range) {
+    if (is_described()) return;
+    source_.operation = operation;
+    source_.range = std::forward<Range>(range);
+  }
   bool is_described() const { return source_.range.has_value(); }
   // Call it before admit().
   void describe(const kv::Txn& txn);

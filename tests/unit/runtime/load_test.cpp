@@ -151,5 +151,21 @@ TEST_CASE_FIXTURE(Monitored, "the slow log names a flood of fast requests") {
                              "bytes_per_s=100000000 time_ms_per_s=200 refused_per_s=0"));
 }
 
+TEST_CASE_FIXTURE(Monitored, "the slow log names the address of an anonymous flood") {
+  test::CapturedLog log;
+  options->logs_slow = true;
+  const auto add = [&](const char* user, const char* address, uint64_t bytes) {
+    LoadSource source = get(user, "jobs/k");
+    source.client.address = address;
+    monitor.add(source, {500, bytes, kSecond}, kNow);
+  };
+  add("", "10.0.0.1", 200'000'000);
+  add("", "10.0.0.2", 300'000'000);
+  add("reports", "10.0.0.3", 400'000'000);
+  report(kNow + 5 * kSecond);
+  REQUIRE(log.lines.size() == 1);
+  CHECK(log.lines[0].ends_with("refused_per_s=0 address=10.0.0.2"));
+}
+
 }  // namespace
 }  // namespace kvstore::node::runtime::load_test
