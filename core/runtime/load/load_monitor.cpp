@@ -96,24 +96,17 @@ ordered_json describe_usage(Bytes label, std::initializer_list<const char*> name
   return out;
 }
 
-std::string heaviest_anonymous_address(const UsageTable& addresses) {
-  std::pair<uint64_t, Bytes> heaviest;
-  for (const auto& [label, usage] : addresses.rows()) {
-    if (label.ends_with('\0')) heaviest = std::max(heaviest, {usage.bytes, label});
-  }
-  return std::string(heaviest.second.substr(0, heaviest.second.find('\0')));
-}
-
 // The requests of a flood can each be fast, because they wait in the buffers of their connections.
-void log_if_heavy(const UsageTable& prefixes, const UsageTable& addresses, double seconds) {
-  for (const auto& [label, usage] : prefixes.largest(&Usage::bytes, 1)) {
-    if (static_cast<double>(usage.bytes) < kHeavyBytesPerSecond * seconds) continue;
-    ordered_json row = describe_usage(label, {"user", "operation"}, usage, seconds);
+void log_if_heavy(const char* what, const UsageTable& table,
+                  std::initializer_list<const char*> names) {
+  constexpr double kSeconds = LoadMonitor::kPeriodNs / 1e9;
+  for (const auto& [label, usage] : table.largest(&Usage::bytes, 1)) {
+    if (static_cast<double>(usage.bytes) < kHeavyBytesPerSecond * kSeconds) continue;
+    ordered_json row = describe_usage(label, names, usage, kSeconds);
     for (ordered_json& value : row) {
       if (value.is_number()) value = std::llround(value.get<double>());
     }
-    if (label.starts_with('\0')) row["address"] = heaviest_anonymous_address(addresses);
-    KVS_LOG(kWarn, "load", "heavy load{}", log_fields(row));
+    KVS_LOG(kWarn, "load", "heavy {}{}", what, log_fields(row));
   }
 }
 
@@ -141,7 +134,8 @@ void LoadMonitor::advance(uint64_t now_ns) {
   period_ = period;
   if (!options_->logs_slow) return;
   const LogScope scope(&keyspace_);
-  log_if_heavy(previous_.prefixes, previous_.addresses, kPeriodNs / 1e9);
+  log_if_heavy("load", previous_.prefixes, {"user", "operation"});
+  log_if_heavy("client", previous_.addresses, {"address", "user"});
 }
 
 void LoadMonitor::add(const LoadSource& source, const Usage& usage, uint64_t now_ns) {

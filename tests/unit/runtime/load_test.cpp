@@ -145,7 +145,7 @@ TEST_CASE_FIXTURE(Monitored, "the slow log names a flood of fast requests") {
   run_period(100'000'000);
   CHECK(log.lines.empty());
   run_period(500'000'000);
-  REQUIRE(log.lines.size() == 1);
+  REQUIRE(log.lines.size() == 2);
   CHECK(
       log.lines[0].ends_with("heavy load user=reports operation=get prefix=jobs/ calls_per_s=100 "
                              "bytes_per_s=100000000 time_ms_per_s=200 refused_per_s=0"));
@@ -154,17 +154,20 @@ TEST_CASE_FIXTURE(Monitored, "the slow log names a flood of fast requests") {
 TEST_CASE_FIXTURE(Monitored, "the slow log names the address of an anonymous flood") {
   test::CapturedLog log;
   options->logs_slow = true;
-  const auto add = [&](const char* user, const char* address, uint64_t bytes) {
-    LoadSource source = get(user, "jobs/k");
+  const auto add = [&](const char* address, const char* key, uint64_t bytes) {
+    LoadSource source = get("", key);
     source.client.address = address;
     monitor.add(source, {500, bytes, kSecond}, kNow);
   };
-  add("", "10.0.0.1", 200'000'000);
-  add("", "10.0.0.2", 300'000'000);
-  add("reports", "10.0.0.3", 400'000'000);
+  add("10.0.0.1", "a/k", 200'000'000);
+  add("10.0.0.2", "b/k", 150'000'000);
+  add("10.0.0.2", "c/k", 150'000'000);
   report(kNow + 5 * kSecond);
-  REQUIRE(log.lines.size() == 1);
-  CHECK(log.lines[0].ends_with("refused_per_s=0 address=10.0.0.2"));
+  REQUIRE(log.lines.size() == 2);
+  CHECK(log.lines[0].find("heavy load user= operation=get prefix=a/ ") != std::string::npos);
+  CHECK(
+      log.lines[1].ends_with("heavy client address=10.0.0.2 user= calls_per_s=200 "
+                             "bytes_per_s=60000000 time_ms_per_s=400 refused_per_s=0"));
 }
 
 }  // namespace
