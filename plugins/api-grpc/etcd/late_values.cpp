@@ -53,12 +53,12 @@ std::string LateValues::add_placeholder(Value value) {
 
 // Moves the large values out of the message, so that encoding it does not copy them.
 void LateValues::hold_values(Message* message) {
+  const google::protobuf::Reflection& reflection = *message->GetReflection();
   if (auto* const item = google::protobuf::DynamicCastToGenerated<mvccpb::KeyValue>(message)) {
     const uint64_t bytes = item->value().size();
     if (bytes < kMovedValueBytesMin) return;
     return item->set_value(add_placeholder({{}, 0, bytes, std::move(*item->mutable_value())}));
   }
-  const google::protobuf::Reflection& reflection = *message->GetReflection();
   std::vector<const google::protobuf::FieldDescriptor*> fields;
   reflection.ListFields(*message, &fields);
   for (const auto* field : fields) {
