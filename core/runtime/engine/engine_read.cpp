@@ -76,15 +76,16 @@ namespace {
 // Counts its lifetime as the storage time of a reader.
 class MeteredRead {
  public:
-  MeteredRead(const kvs_reader* r, Bytes operation, kv::Range range) : meter_(*r->meter) {
+  template <typename Range>
+  MeteredRead(const kvs_reader* r, Bytes operation, Range&& range) : meter_(*r->meter) {
     meter_.end_phase(meter_.is_described() ? &RequestCost::sending_ns : &RequestCost::queue_ns);
-    meter_.describe(operation, std::move(range));
+    meter_.describe(operation, std::forward<Range>(range));
   }
   MeteredRead(const kvs_reader* r, const kvs_slice& key)
       : MeteredRead(r, "get",
-                    {kv::Range::Kind::kKey,
-                     std::string(plugin::to_bytes(key).substr(0, kv::kKeyBytesMax)),
-                     {}}) {}
+                    kv::Range{kv::Range::Kind::kKey,
+                              std::string(plugin::to_bytes(key).substr(0, kv::kKeyBytesMax)),
+                              {}}) {}
   MeteredRead(const MeteredRead&) = delete;
   ~MeteredRead() { meter_.end_phase(&RequestCost::storage_ns); }
 
