@@ -2,7 +2,6 @@
 #include "commands_backup.hpp"
 
 #include <algorithm>
-#include <cctype>
 #include <fstream>
 
 #include <fmt/format.h>
@@ -210,6 +209,10 @@ Status prune_backup(const Options& options, const BackupSource& source, Io& io) 
   const auto files =
       backup::obsolete_files(source.catalog, *backup::parse_retention(options.backup.keep));
   const bool dry_run = options.backup.dry_run;
+  if (source.catalog.owners.size() > 1 && !files.empty()) {
+    for (const backup::OwnerFile& file : source.catalog.owners)
+      io.err << "Warning: this overrides the --keep of the backup '" << file.owner << "'.\n";
+  }
   if (Status s = dry_run ? Status() : backup::remove_files(*source.destination, files); !s.ok())
     return s;
   if (options.format == Format::kJson) {
@@ -243,7 +246,8 @@ int run_backup_run(const Options& options, client::Client&, Io& io) {
                              .base_interval = given.base,
                              .base_interval_min = given.base_min,
                              .changes_interval = given.changes,
-                             .token_dir = given.token_dir};
+                             .token_dir = given.token_dir,
+                             .replaces = given.replaces};
   if (!given.keep.empty()) agent.retention = *backup::parse_retention(given.keep);
   EventLoop signals;
   const auto log = [&io](const std::string& line) { io.err << escape(line) + "\n" << std::flush; };
@@ -259,10 +263,7 @@ int run_backup_run(const Options& options, client::Client&, Io& io) {
 }
 
 std::string check_backup_name(const std::string& name) {
-  const auto is_allowed = [](unsigned char c) {
-    return std::isalnum(c) != 0 || c == '-' || c == '_' || c == '.';
-  };
-  if (!name.empty() && name.size() <= 64 && std::ranges::all_of(name, is_allowed)) return "";
+  if (backup::is_backup_name(name)) return "";
   return "'" + name + "' is not a name of 1 to 64 letters, digits, '-', '_' and '.'";
 }
 
@@ -313,10 +314,18 @@ void add_backup_run_command(CLI::App& group, Options& options) {
       ->check(check_backup_name)
       ->default_str(given.name)
       ->type_name("NAME");
+  run.add_option("--replaces", given.replaces,
+                 "Take over the files of an ended backup with this name, whose --keep then no "
+                 "longer protects them")
+      ->envname("KVSTORE_BACKUP_REPLACES")
+      ->check(check_backup_name)
+      ->type_name("NAME");
   run.add_option("--metrics", given.metrics_address, "Serve /metrics for Prometheus here")
       ->type_name("HOST:PORT");
-  run.callback(
-      [&options] { require(options.protocol == Protocol::kHttp, "backups need --protocol http"); });
+  run.callback([&options] {
+    require(options.protocol == Protocol::kHttp, "backups need --protocol http");
+    require(options.backup.replaces != options.backup.name, "--replaces must differ from --name");
+  });
 }
 
 }  // namespace

@@ -67,6 +67,7 @@ struct BackupOptions {
   std::string token_dir;     // of run and snapshot save; empty: none
   // Options of run.
   std::string name = "default";
+  std::string replaces;         // empty: none
   std::string metrics_address;  // empty: none
   std::chrono::milliseconds base = std::chrono::hours(6);
   std::chrono::milliseconds base_min = std::chrono::minutes(5);

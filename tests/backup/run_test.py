@@ -124,6 +124,46 @@ def test_schedule_and_pruning():
         check_complete(agent)
 
 
+def test_backups_in_one_destination_keep_each_others_files():
+    with Cluster(settings=CALM) as cluster:
+        to, recent = cluster.dir / "to", ["--name", "recent", "--base", "1s", "--keep", "last=1"]
+
+        def bases_after(*flags):
+            with Agent(cluster, to, *flags) as agent:
+                agent.wait_log("stored a base", count=3)
+            return [base["path"] for base in agent.catalog()["bases"]], agent.log()
+        archived, _ = bases_after("--name", "archive", "--base", "1s")
+        bases, log = bases_after(*recent)
+        equal(bases[:len(archived)], archived)
+        assert "'archive' has the same destination, and keeps all files" in log, log
+        equal(json.loads(client("backup", "list", "--from", to, "--format", "json"))["foreign"], [])
+
+        bases_after("--name", "archive", "--base", "1s", "--keep", "last=5")
+        bases, _ = bases_after(*recent)
+        assert 5 <= len(bases) <= 6 and archived[0] not in bases, bases
+        bases, _ = bases_after(*recent, "--replaces", "archive")
+        assert len(bases) <= 2, bases
+        equal([path.name for path in to.glob("*/*.owner")], ["recent.owner"])
+
+
+def test_backups_in_one_destination_need_one_key():
+    with Cluster(settings=CALM) as cluster:
+        to, key, other = cluster.dir / "to", new_key(cluster.dir / "key"), new_key(cluster.dir / "other")
+        for name in ("first", "second"):
+            with Agent(cluster, to, "--name", name, "--key-file", key) as agent:
+                agent.wait_until("the marker", lambda name=name: list(to.glob(f"*/{name}.owner")))
+        files = sorted(to.glob("*/*"))
+        refused = Agent(cluster, to, "--name", "third", "--key-file", other).start()
+        equal(refused.wait_exit(), 5)
+        assert "whose key differs" in refused.log(), refused.log()
+        equal(sorted(to.glob("*/*")), files)
+        for flags in (["--name", "second"], ["--name", "third", "--replaces", "first"]):
+            marker = to / files[0].parent.name / f"{flags[1]}.owner"
+            marker_before = marker.exists() and marker.read_text()
+            with Agent(cluster, to, *flags, "--key-file", other) as agent:
+                agent.wait_until("the new key", lambda m=marker, old=marker_before: m.exists() and m.read_text() != old)
+
+
 def test_changes_of_users_and_namespaces():
     with Cluster(settings=CALM) as cluster:
         node, reason = cluster[0], "users, roles or namespaces changed"

@@ -1,6 +1,7 @@
 #include "backup/catalog.hpp"
 
 #include <algorithm>
+#include <cctype>
 #include <ctime>
 #include <map>
 #include <tuple>
@@ -56,6 +57,8 @@ bool add_file(Bytes name, uint64_t bytes, Catalog* catalog) {
     }
     return true;
   };
+  const OwnerFile owner{std::string(name.substr(0, name.rfind(".owner")))};
+  if (is_backup_name(owner.owner) && add(owner, &catalog->owners)) return true;
   const KeyspaceFile marker{std::string(name.substr(0, name.find('.')))};
   std::vector<KeyspaceFile> markers;
   if (sdk::is_keyspace_name(marker.keyspace) && add(marker, &markers)) {
@@ -123,6 +126,13 @@ std::string time_text(uint64_t ms) {
 bool is_cluster_id(Bytes text) {
   return text.size() == 36 && std::ranges::count(text, '-') == 4 &&
          text.find_first_not_of("0123456789abcdef-") == Bytes::npos;
+}
+
+bool is_backup_name(Bytes text) {
+  const auto is_allowed = [](unsigned char c) {
+    return std::isalnum(c) != 0 || c == '-' || c == '_' || c == '.';
+  };
+  return !text.empty() && text.size() <= 64 && std::ranges::all_of(text, is_allowed);
 }
 
 std::string BaseFile::name() const {

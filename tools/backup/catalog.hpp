@@ -16,6 +16,7 @@ namespace kvstore::backup {
 std::string time_text(uint64_t ms);
 
 bool is_cluster_id(Bytes text);
+bool is_backup_name(Bytes text);
 
 // A snapshot file, as `snapshot save` writes it.  Both numbers are those of its header.
 struct BaseFile {
@@ -54,6 +55,13 @@ struct KeyspaceFile {
   std::string keyspace;
 
   std::string name() const { return keyspace + ".keyspace"; }
+};
+
+// A marker: the backup with this --name stores its files in the folder.
+struct OwnerFile {
+  std::string owner;
+
+  std::string name() const { return owner + ".owner"; }
 };
 
 // The keyspaces of the cluster from this time on, by the agent's clock.  See manifest.hpp.
@@ -95,6 +103,7 @@ struct Catalog {
   std::vector<PartFile> parts;
   std::string keyspace = {};  // empty for "default", and if the agent did not record it
   std::vector<ManifestFile> manifests = {};  // by number, then by time; only "default" has any
+  std::vector<OwnerFile> owners = {};
 
   template <typename File>
   std::string path_of(const File& file) const {

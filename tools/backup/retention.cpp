@@ -14,6 +14,13 @@ namespace {
 constexpr uint64_t kHourMs = 3'600'000;
 constexpr uint64_t kRuleMax = 1'000'000;
 
+using KeepRule = std::pair<Bytes, uint64_t Retention::*>;
+constexpr KeepRule kKeepRules[] = {{"last", &Retention::last},
+                                   {"hours", &Retention::hours},
+                                   {"daily", &Retention::daily},
+                                   {"weekly", &Retention::weekly},
+                                   {"monthly", &Retention::monthly}};
+
 uint64_t day_of(uint64_t time_ms) {
   return time_ms / (24 * kHourMs);
 }
@@ -62,26 +69,35 @@ const VerifiedFile* keep_verified_base(const Catalog& catalog, std::vector<bool>
 
 Result<Retention> parse_retention(Bytes text) {
   Retention out;
-  const std::pair<Bytes, uint64_t*> rules[] = {{"last", &out.last},
-                                               {"hours", &out.hours},
-                                               {"daily", &out.daily},
-                                               {"weekly", &out.weekly},
-                                               {"monthly", &out.monthly}};
   for (size_t begin = 0; begin <= text.size();) {
     const Bytes item = text.substr(begin, text.find(',', begin) - begin);
     begin += item.size() + 1;
     const size_t equals = item.find('=');
-    const auto* rule = std::ranges::find(rules, sdk::trim(item.substr(0, equals)),
-                                         &std::pair<Bytes, uint64_t*>::first);
+    const auto* rule =
+        std::ranges::find(kKeepRules, sdk::trim(item.substr(0, equals)), &KeepRule::first);
     const auto count = sdk::parse_number<uint64_t>(sdk::trim(item.substr(equals + 1)));
-    if (rule == std::end(rules) || !count || *count == 0 || *count > kRuleMax) {
+    if (rule == std::end(kKeepRules) || !count || *count == 0 || *count > kRuleMax) {
       return invalid(fmt::format(
           "invalid rule '{}': use last=N, hours=N, daily=N, weekly=N or monthly=N with N in 1..{}",
           item, kRuleMax));
     }
-    *rule->second = *count;
+    out.*rule->second = *count;
   }
   return out;
+}
+
+std::string retention_text(const Retention& retention) {
+  std::string text;
+  for (const auto& [name, count] : kKeepRules) {
+    if (retention.*count != 0)
+      text += fmt::format("{}{}={}", text.empty() ? "" : ",", name, retention.*count);
+  }
+  return text;
+}
+
+Retention combine(Retention one, const Retention& other) {
+  for (const auto& [name, count] : kKeepRules) one.*count = std::max(one.*count, other.*count);
+  return one;
 }
 
 std::vector<StoredFile> obsolete_files(const Catalog& catalog, const Retention& retention) {

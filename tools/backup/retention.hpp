@@ -17,6 +17,10 @@ struct Retention {
 
 // Parses a text such as "last=8,daily=7".
 Result<Retention> parse_retention(Bytes text);
+std::string retention_text(const Retention& retention);
+
+// Returns the rules that keep every file which one of these keeps.
+Retention combine(Retention one, const Retention& other);
 
 // The result never contains a file of the newest verified chain.  Removing any part of the result
 // leaves the kept chains intact.

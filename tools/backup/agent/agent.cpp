@@ -9,6 +9,7 @@
 
 #include "backup/agent/base_taker.hpp"
 #include "backup/agent/history_check.hpp"
+#include "backup/agent/owners.hpp"
 #include "backup/agent/recorder.hpp"
 #include "backup/store.hpp"
 #include "common/cluster.hpp"
@@ -373,6 +374,12 @@ Failure Agent::start_writers(const std::string& cluster) {
       options_.key ? false : is_encrypted(*session->destination, catalog);
   if (!needs_key) return fail_to_start(needs_key.status());
   if (*needs_key) return local_error(missing_key_text(destination_, cluster));
+  // Backups that already share the folder must be able to change their key one after the other.
+  const bool is_owner = std::ranges::count(catalog.owners, options_.name, &OwnerFile::owner) != 0;
+  const Status shared =
+      is_owner ? Status() : read_other_owners(*session->destination, catalog, options_).status();
+  if (shared.code() == Code::kInvalid) return local_error(shared.message());
+  if (!shared.ok()) return fail_to_start(shared);
   // The history has no revision with the time of such a file.
   std::erase_if(catalog.changes, [](const ChangeFile& file) { return file.has_only_rules(); });
   uint64_t stored = 0;

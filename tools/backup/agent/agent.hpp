@@ -26,7 +26,8 @@ struct AgentOptions {
   std::optional<Retention> retention;
   std::string metrics_address;  // empty: none
   std::chrono::milliseconds base_interval{}, base_interval_min{}, changes_interval{};
-  std::string token_dir = {};                       // see keyspace_options()
+  std::string token_dir = {};  // see keyspace_options()
+  std::string replaces = {};   // the name of an ended backup, whose files this one takes over
   std::counting_semaphore<>* base_slots = nullptr;  // limits the concurrent bases of several agents
   bool all_keyspaces = false;                       // set by run_cluster_agent()
 };

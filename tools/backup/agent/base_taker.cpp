@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "backup/agent/owners.hpp"
 #include "backup/omitted_keyspaces.hpp"
 #include "backup/store.hpp"
 #include "seal/sealed_file.hpp"
@@ -202,13 +203,43 @@ void BaseTaker::warn_of_omissions(client::Client& client, bool repeats) {
                        ": pass --all-keyspaces");
 }
 
-void BaseTaker::record_keyspace(const Catalog& catalog) {
-  const std::string& name = session_.options.client.keyspace;
-  if (name.empty() || name == "default" || catalog.bases.empty() || !catalog.keyspace.empty())
-    return;
-  const Status status = mark_keyspace(*session_.destination, catalog, name);
-  if (!status.ok() && !session_.is_stopped())
-    session_.monitor.log_failure("store the name of the keyspace", status.message());
+void BaseTaker::record_markers(const Catalog& catalog) {
+  if (catalog.bases.empty()) return;
+  const auto check = [this](const Status& status, const std::string& what) {
+    if (!status.ok() && !session_.is_stopped())
+      session_.monitor.log_failure("store the name of the " + what, status.message());
+    return status.ok();
+  };
+  const AgentOptions& options = session_.options;
+  const std::string& keyspace = options.client.keyspace;
+  if (!keyspace.empty() && keyspace != "default" && catalog.keyspace.empty())
+    check(mark_keyspace(*session_.destination, catalog, keyspace), "keyspace");
+  // The marker of an earlier agent may have other rules.
+  if (!has_recorded_owner_ ||
+      std::ranges::count(catalog.owners, options.name, &OwnerFile::owner) == 0)
+    has_recorded_owner_ = check(record_owner(*session_.destination, catalog, options), "backup");
+}
+
+Status BaseTaker::prune(const Catalog& catalog) {
+  std::optional<Retention> retention = session_.options.retention;
+  if (!retention) return Status();
+  const auto others = read_other_owners(*session_.destination, catalog, session_.options);
+  if (!others) return others.status();
+  for (const Owner& other : *others) {
+    retention = retention && other.retention ? std::optional(combine(*retention, *other.retention))
+                                             : std::nullopt;
+    if (!reported_owners_.insert(other.name).second) continue;
+    session_.monitor.log(
+        fmt::format("warning: the backup '{0}' has the same destination, and keeps {1}. If it has "
+                    "ended, pass --replaces {0}",
+                    other.name, other.retention ? retention_text(*other.retention) : "all files"));
+  }
+  if (!retention) return Status();
+  const std::vector<StoredFile> obsolete = obsolete_files(catalog, *retention);
+  Status status = remove_files(*session_.destination, obsolete);
+  if (status.ok() && !obsolete.empty())
+    session_.monitor.log(fmt::format("pruned {} files", obsolete.size()));
+  return status;
 }
 
 void BaseTaker::check_catalog() {
@@ -220,7 +251,7 @@ void BaseTaker::check_catalog() {
   if (session_.is_stopped()) return;
   if (!contents) return monitor.log_failure("list the backups", contents.status().message());
   const Catalog catalog = contents->of(session_.cluster);
-  record_keyspace(catalog);
+  record_markers(catalog);
   if (!catalog.verified.empty()) monitor.verified_time_ms = catalog.verified.back().base_time_ms;
   const Result<Chain> chain = catalog.newest_chain();
   if (last_base_ && !session_.is_base_required() && (!chain || chain->last_revision() < stored)) {
@@ -229,12 +260,8 @@ void BaseTaker::check_catalog() {
                             session_.destination->name()));
     monitor.set_base({});
   }
-  if (!session_.options.retention) return;
-  const std::vector<StoredFile> obsolete = obsolete_files(catalog, *session_.options.retention);
-  const Status status = remove_files(*session_.destination, obsolete);
-  if (!status.ok() && !session_.is_stopped()) monitor.log_failure("prune", status.message());
-  if (status.ok() && !obsolete.empty())
-    monitor.log(fmt::format("pruned {} files", obsolete.size()));
+  const Status pruned = prune(catalog);
+  if (!pruned.ok() && !session_.is_stopped()) monitor.log_failure("prune", pruned.message());
 }
 
 }  // namespace kvstore::backup

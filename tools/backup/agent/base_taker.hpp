@@ -2,6 +2,7 @@
 #pragma once
 
 #include <future>
+#include <set>
 #include <thread>
 
 #include "backup/agent/session.hpp"
@@ -39,7 +40,9 @@ class BaseTaker {
   const char* reason_for_base(const std::string& settings) const;
   // Prunes, and requires a base if files of the newest chain are missing.
   void check_catalog();
-  void record_keyspace(const Catalog& catalog);
+  void record_markers(const Catalog& catalog);
+  // Keeps what any backup in the folder keeps.
+  Status prune(const Catalog& catalog);
 
   Session& session_;
   std::optional<Clock::time_point> last_base_;
@@ -47,6 +50,8 @@ class BaseTaker {
   std::string base_settings_;  // as read before the last base; empty: there is none
   std::string omitted_;        // the keyspaces of the last warning; guarded by mutex_
   Clock::time_point next_check_;
+  bool has_recorded_owner_ = false;
+  std::set<std::string> reported_owners_;
   int pause_ticks_ = 1;  // after a failure
   std::atomic<bool> has_unsaved_settings_{false}, must_finish_{false};
   bool is_last_step_ = false;  // the current step began after finish()

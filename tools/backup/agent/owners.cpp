@@ -1,0 +1,80 @@
+#include "backup/agent/owners.hpp"
+
+#include <algorithm>
+
+#include <kvstore/sdk/text/base64.hpp>
+#include <kvstore/sdk/text/json.hpp>
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "backup/store.hpp"
+#include "seal/sealed_file.hpp"
+
+namespace kvstore::backup {
+namespace {
+
+constexpr int kOwnerFormat = 1;
+constexpr size_t kOwnerBytesMax = 4096;
+
+// An empty sealed file shows which key made it, and nothing else.
+std::string make_key_check(const seal::KeyPtr& key) {
+  return key ? sdk::base64_encode(seal::FileWriter(key).finish()) : "";
+}
+
+bool is_other_key(const std::string& key_check, const seal::KeyPtr& key) {
+  if (key_check.empty() || !key) return key_check.empty() == static_cast<bool>(key);
+  seal::FileReader reader(key, "");
+  const std::string sealed = sdk::base64_decode(key_check).value_or("");
+  return reader.feed(sealed, [](Bytes) { return Status(); }).code() == Code::kInvalid;
+}
+
+// A marker that is damaged or of a later format keeps all files.
+Result<Owner> read_owner(Destination& destination, const Catalog& catalog, const OwnerFile& file,
+                         const seal::KeyPtr& key) {
+  std::string text;
+  const Status read = destination.read(catalog.path_of(file), [&](Bytes piece) {
+    text += piece.substr(0, kOwnerBytesMax - text.size());
+    return Status();
+  });
+  if (!read.ok()) return read;
+  Owner owner{file.owner, std::nullopt};
+  auto marker = sdk::parse_json<nlohmann::json>(text);
+  if (!marker.is_object() || marker["format"] != kOwnerFormat) return owner;
+  if (marker["key_check"].is_string() && is_other_key(marker["key_check"], key)) {
+    return invalid(fmt::format(
+        "{0}/{1} belongs to the backup '{2}', whose key differs: use another destination. If that "
+        "backup has ended, pass --replaces {2}",
+        destination.name(), catalog.cluster, owner.name));
+  }
+  if (!marker["keep"].is_string()) return owner;
+  if (const auto rules = parse_retention(marker["keep"].get<std::string>()))
+    owner.retention = *rules;
+  return owner;
+}
+
+}  // namespace
+
+Status record_owner(Destination& destination, const Catalog& catalog, const AgentOptions& options) {
+  nlohmann::json marker = {{"format", kOwnerFormat}, {"key_check", make_key_check(options.key)}};
+  if (options.retention) marker["keep"] = retention_text(*options.retention);
+  Status status =
+      put_marker(destination, catalog.path_of(OwnerFile{options.name}), marker.dump() + "\n");
+  if (!status.ok() || std::ranges::count(catalog.owners, options.replaces, &OwnerFile::owner) == 0)
+    return status;
+  return destination.remove({catalog.path_of(OwnerFile{options.replaces})});
+}
+
+Result<std::vector<Owner>> read_other_owners(Destination& destination, const Catalog& catalog,
+                                             const AgentOptions& options) {
+  std::vector<Owner> owners;
+  for (const OwnerFile& file : catalog.owners) {
+    if (file.owner == options.name || file.owner == options.replaces) continue;
+    Result<Owner> owner = read_owner(destination, catalog, file, options.key);
+    if (!owner) return owner.status();
+    owners.push_back(std::move(*owner));
+  }
+  return owners;
+}
+
+}  // namespace kvstore::backup

@@ -1,0 +1,25 @@
+// The backups that share the folder of a cluster.  ../README.md has the format of their markers.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "backup/agent/agent.hpp"
+
+namespace kvstore::backup {
+
+struct Owner {
+  std::string name;
+  std::optional<Retention> retention;  // none: it keeps all files
+};
+
+// Stores the marker of this agent's backup, and removes that of the backup which it replaces.
+Status record_owner(Destination& destination, const Catalog& catalog, const AgentOptions& options);
+
+// Omits the backup that this agent replaces.  INVALID if one of them has another key, because a
+// restore could then read only a part of the files.
+Result<std::vector<Owner>> read_other_owners(Destination& destination, const Catalog& catalog,
+                                             const AgentOptions& options);
+
+}  // namespace kvstore::backup
