@@ -5,7 +5,7 @@ import itertools
 import socket
 
 import raw_http2 as h2
-from harness import MIB, SANITIZED, Cluster, equal, pb, prefix, wait_for
+from harness import MIB, OVERHEAD, SANITIZED, Cluster, equal, pb, prefix, wait_for
 from long_keys import LONG_KEYS, fill_long_keys
 from raw_http2 import PUT, RANGE, TXN, WATCH, Client, frame, framed, metric
 
@@ -153,11 +153,12 @@ def test_unread_responses():
     with attack(send_timeout_ms=500, min_bytes_per_second=1 << 30) as (node, connect):
         count = fill_long_keys(node, 1_000_000)
         request = framed(pb.RangeRequest(**LONG_KEYS))
+        calls = 100 // OVERHEAD  # ThreadSanitizer takes 0.4 s for each
         for window in (0, 1 << 30):  # stopped by HTTP/2, and by TCP
             for _ in range(5):
-                connect(window=window).start_many(100, RANGE, request)
+                connect(window=window).start_many(calls, RANGE, request)
                 check_serves(node)
-        wait_for("the calls to end", lambda: metric(node, "requests_total", "KV/Range") > 1010)
+        wait_for("the calls to end", lambda: metric(node, "requests_total", "KV/Range") > 10 * calls + 10)
         wait_for("memory to be taken back", lambda: metric(node, "memory_bytes") <= MEMORY_LIMIT * 0.75)
         equal(node.kv.Range(**LONG_KEYS).count, count)
 
