@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"strings"
 
 	"github.com/go-logr/logr"
 	"k8s.io/apimachinery/pkg/labels"
@@ -24,7 +25,7 @@ import (
 )
 
 func main() {
-	namespace := flag.String("namespace", "", "Manage only this namespace (default: all)")
+	namespace := flag.String("namespace", "", "Manage only these namespaces, separated by commas (default: all)")
 	domain := flag.String("cluster-domain", "cluster.local", "The DNS domain of the Kubernetes cluster")
 	elects := flag.Bool("leader-election", true, "Wait until no other instance is active")
 	metrics := flag.String("metrics-address", ":8080", "Serve /metrics here; 0 turns it off")
@@ -51,7 +52,10 @@ func cacheOptions(namespace string) cache.Options {
 		options.ByObject[kind] = cache.ByObject{Label: labels.Set{objects.NameLabel: "kvstore"}.AsSelector()}
 	}
 	if namespace != "" {
-		options.DefaultNamespaces = map[string]cache.Config{namespace: {}}
+		options.DefaultNamespaces = map[string]cache.Config{}
+		for name := range strings.SplitSeq(namespace, ",") {
+			options.DefaultNamespaces[strings.TrimSpace(name)] = cache.Config{}
+		}
 	}
 	return options
 }

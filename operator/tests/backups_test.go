@@ -3,6 +3,7 @@ package tests
 import (
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"os/exec"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	api "kvstore/operator/api/v1alpha1"
+	"kvstore/operator/internal/kvstore"
 	"kvstore/operator/tests/bed"
 )
 
@@ -29,7 +31,10 @@ func (s site) awaitBackup(name string) time.Time {
 	s.Helper()
 	moment := time.Now().Truncate(time.Second).Add(2 * time.Second)
 	reaches[api.KvstoreBackup](s, name, api.Current, "^Current")
-	s.until("the backup has all writes", func() bool { return get[api.KvstoreBackup](s, name).Status.Newest.After(moment) })
+	s.until("the backup has all writes", func() bool {
+		status := get[api.KvstoreBackup](s, name).Status
+		return status.Is(api.Current) && status.Newest.After(moment)
+	})
 	return moment
 }
 
@@ -141,7 +146,7 @@ func (s site) startS3(folder string) *os.Process {
 	s.Cleanup(func() { _ = server.Process.Kill() })
 	bed.Must(fmt.Fscan(output, &port))
 	s.kubectl("create", "secret", "generic", "s3", "--from-literal=rclone.conf=[s3]\ntype = s3\nprovider = Other\nenv_auth = false\n"+
-		"access_key_id = dummy\nsecret_access_key = dummy\nendpoint = http://"+bed.Gateway+":"+port+"\n")
+		"access_key_id = dummy\nsecret_access_key = dummy\nendpoint = http://"+net.JoinHostPort(bed.Gateway, port)+"\n")
 	return server.Process
 }
 
@@ -183,4 +188,78 @@ func TestStandby(t *testing.T) {
 	west.change("members: 3")
 	load.verify()
 	s.until("the standby is equal", func() bool { return maps.Equal(s.keys(), west.keys()) })
+}
+
+func (s site) fillKeyspaces(names ...string) {
+	for _, name := range names {
+		s.attach("Keyspace", name, "keysMax: 1000")
+	}
+	for _, name := range names {
+		reaches[api.KvstoreKeyspace](s, name, api.Available, "Healthy")
+		s.put("/keyspaces/" + name + "/kv/kept")
+	}
+}
+
+func (s site) verifyKeyspaces(names ...string) {
+	for _, name := range names {
+		var keyspace kvstore.Keyspace
+		s.call("GET", "/keyspaces/"+name+"/kv/kept", "", nil)
+		s.until(name+" has all its replicas", func() bool {
+			s.call("GET", "/keyspaces/"+name, "", &keyspace)
+			return keyspace.Status == "ok" && len(keyspace.Replicas) == 3
+		})
+		s.equal(keyspace.KeysMax, 1000)
+	}
+}
+
+func TestRestoreOfAllKeyspaces(t *testing.T) {
+	s := newSite(t)
+	s.createKey("backup")
+	s.attach("Backup", "kv", "allKeyspaces: true, to: {claimName: backups}, claimSize: 1Gi, keySecretName: backup")
+	s.create("deletionPolicy: Delete")
+	load := s.startLoad()
+	s.awaitBackup("kv")
+	s.fillKeyspaces("events", "jobs", "locks")
+	load.verify()
+	s.awaitBackup("kv")
+	s.kubectl("create", "job", "now", "--from=cronjob/kv-verify")
+	reaches[api.KvstoreBackup](s, "kv", api.Verified, "^Verified")
+	s.kubectl("delete", "kvc,kvk,kvb", "--all")
+	s.equal(s.claimNames(), []string{"backups"})
+
+	s.create("restoreFrom: {claimName: backups, allKeyspaces: true, keySecretName: backup}")
+	load.verifyStored()
+	s.verifyKeyspaces("events", "jobs", "locks")
+}
+
+func TestRecoveryInPlace(t *testing.T) {
+	s := newSite(t)
+	s.create("")
+	s.fillKeyspaces("events")
+	load, id, survivor := s.startLoad(), s.status().ClusterID, s.status().Leader
+	others := slices.DeleteFunc([]string{"kv-0", "kv-1", "kv-2"}, func(pod string) bool { return pod == survivor })
+	back := s.loseHost(others[0])
+	s.loseHost(others[1])
+	s.reports(api.ActionNeeded, "QuorumLost")
+	load.stop()
+	s.attach("Restore", "rescue", "from: {survivors: true, inPlace: true}")
+	s.restoreReports("rescue", "NeedsConfirm")
+	plan := get[api.KvstoreRestore](s, "rescue").Status
+	s.equal([]any{plan.Source, plan.Lost, plan.Keyspaces}, []any{survivor, others, []string{"events"}})
+	s.confirm("rescue", id)
+	s.restoreReports("rescue", "^RecoveryRefused.*second cluster: delete 1 of")
+	s.kubectl("delete", "--wait=false", "pvc", "data-"+others[1])
+	s.kubectl("delete", "pod", others[1], "--force") // as the deletion of its Node does
+	s.restoreReports("rescue", "^Complete")
+	s.call("GET", "/keyspaces/events/kv/kept", "", nil)
+	s.until(others[1]+" has a new claim", func() bool { return len(s.claims()) == 3 })
+	claims := s.claims()
+	back()
+	s.reports(api.ActionNeeded, "LeftoverVolume.*data-"+others[0])
+	s.equal(s.claims(), claims)
+	s.loseVolumes(others[0])
+	s.healthy()
+	s.equal(s.status().ClusterID != id, true)
+	load.verifyStored()
+	s.verifyKeyspaces("events")
 }

@@ -29,7 +29,7 @@ func (s site) follow(page, heading string) string {
 // It needs the guests, for kubectl exec.
 func TestGuide(t *testing.T) {
 	const page = "docs/kubernetes.md"
-	s := site{t, "default", "kv"}
+	s := site{T: t, namespace: "default", name: "kv"}
 	s.follow(page, "Start a cluster")
 	s.healthy()
 	s.follow(page, "Connect an application")
@@ -76,4 +76,21 @@ func TestGuideForChart(t *testing.T) {
 	s.call("GET", "/kv/_kvstore/backup/default", "", nil)
 	s.follow(page, "Checking the result")
 	load.verify()
+}
+
+// It runs alone, because it installs the definitions.
+func TestPlatformPage(t *testing.T) {
+	const page = "docs/kubernetes-platform.md"
+	s := site{T: t, name: "kv"}.sibling("team")
+	s.follow(page, "Install for some namespaces")
+	defer site{T: t, namespace: "kvstore-system"}.helm("uninstall", "kvstore-operator")
+	s.kubectl("create", "rolebinding", "owner", "--clusterrole=admin", "--user=owner")
+	// cert-manager grants this to all administrators.
+	s.kubectl("create", "role", "certificates", "--resource=certificates.cert-manager.io", "--verb=*")
+	s.kubectl("create", "rolebinding", "certificates", "--role=certificates", "--user=owner")
+	t.Setenv("HELM_KUBEASUSER", "owner")
+	s.follow(page, "Install as a namespace's administrator")
+	s.declare("members: 1")
+	s.follow(page, "Checking the result")
+	s.equal(s.status().Current, "1/1")
 }

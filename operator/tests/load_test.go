@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -47,6 +48,8 @@ func (u *user) connect() error {
 	return nil
 }
 
+func hostPort(address string) string { return net.JoinHostPort(address, "8081") }
+
 func (u *user) call(method, path, body string, result any) (err error) {
 	if u.http == nil {
 		if err := u.connect(); err != nil {
@@ -59,7 +62,7 @@ func (u *user) call(method, path, body string, result any) (err error) {
 			u.http = nil
 		}
 	}()
-	request := bed.Must(http.NewRequest(method, "https://"+u.address+":8081/api/v1"+path, strings.NewReader(body)))
+	request := bed.Must(http.NewRequest(method, "https://"+hostPort(u.address)+"/api/v1"+path, strings.NewReader(body)))
 	request.Header.Set("Content-Type", "application/json")
 	response, err := u.http.Do(request)
 	if err != nil {
@@ -167,6 +170,13 @@ func (l *load) watch() error {
 	}
 	l.position = max(l.position, page.Revision)
 	return nil
+}
+
+// verifySoon lets the load run for a moment.
+func (l *load) verifySoon() {
+	l.Helper()
+	time.Sleep(3 * time.Second)
+	l.verify()
 }
 
 // verify ends the load. Every acknowledged write must be stored and watched.

@@ -22,17 +22,21 @@ const (
 	nextImage     = "localhost/kvstore:next"
 	releaseImage  = "localhost/kvstore:release"
 	backupImage   = "localhost/kvstore-backup:0.2.0"
-	operatorChart = "deploy/helm/kvstore-operator"
-	plainChart    = "deploy/helm/kvstore"
+	operatorImage = "localhost/kvstore-operator:0.2.0"
+	previousImage = "localhost/kvstore:previous" // has the operator too
 )
 
 var (
 	dir      = flag.String("dir", "", "folder for logs and volumes")
 	programs = flag.String("programs", "", "folder with bin and lib of this version")
 	release  = flag.String("release", "", "the same for the last release")
+	previous = flag.String("previous", "", "the same for the first release with an operator, and its charts")
+	ipv6     = flag.Bool("ipv6", false, "give the cluster only IPv6")
 	guests   = flag.String("guests", "", "folder of make-guest")
-	fault    = flag.String("fault", "", "kill: kill the operator after each action; lag: give it outdated objects")
+	fault    = flag.String("fault", "", "kill: kill the operator after each action; lag: give it outdated objects; previous: use the earlier operator and charts")
 	patience = flag.Duration("patience", 5*time.Minute, "limit of each wait")
+
+	operatorChart, plainChart = "deploy/helm/kvstore-operator", "deploy/helm/kvstore"
 
 	ctx  = context.Background()
 	kube *bed.Bed
@@ -40,8 +44,11 @@ var (
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	kube = bed.Start(*dir, *guests, map[string]string{
-		image: *programs, nextImage: *programs, backupImage: *programs, "localhost/kvstore-operator:0.2.0": *programs, releaseImage: *release,
+	if *fault == "previous" {
+		*programs, operatorChart, plainChart = *previous, *previous+"/charts/kvstore-operator", *previous+"/charts/kvstore"
+	}
+	kube = bed.Start(*dir, *guests, *ipv6, map[string]string{
+		image: *programs, nextImage: *programs, backupImage: *programs, operatorImage: *programs, releaseImage: *release, previousImage: *previous,
 	})
 	if flag.NArg() > 0 {
 		shell := exec.Command(flag.Arg(0), flag.Args()[1:]...)

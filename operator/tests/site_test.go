@@ -22,10 +22,17 @@ import (
 type site struct {
 	*testing.T
 	namespace, name string
+	as              string // the user of kubectl and helm, instead of the cluster's administrator
 }
 
 func newNamespace(t *testing.T) site {
-	s := site{t, strings.ToLower(strings.TrimPrefix(t.Name(), "Test")), "kv"}
+	return site{T: t, name: "kv"}.sibling(strings.ToLower(strings.TrimPrefix(t.Name(), "Test")))
+}
+
+// sibling creates another namespace, whose name ends with this suffix.
+func (s site) sibling(suffix string) site {
+	t := s.T
+	s.namespace += suffix
 	s.apply(`{apiVersion: v1, kind: Namespace, metadata: {name: %s, labels: {pod-security.kubernetes.io/enforce: restricted},
   annotations: {scheduler.alpha.kubernetes.io/node-selector: %q}}}`, s.namespace, kube.AddHosts(s.namespace))
 	t.Cleanup(func() {
@@ -47,7 +54,7 @@ func newSite(t *testing.T) site {
 func (s site) installOperator() {
 	s.helm("install", "operator", operatorChart, "--set=scope=namespace,installDefinitions=false,replicas=0")
 	template := map[string]string{
-		"": `{}`,
+		"": `{}`, "previous": `{}`,
 		"kill": `{metadata: {annotations: {` + bed.KillAfter + `: event=Act}},
   spec: {containers: [{name: operator, args: [--leader-election=false, --namespace=` + s.namespace + `]}]}}`,
 		"lag": `{spec: {containers: [{name: operator, env: [{name: KUBERNETES_SERVICE_PORT, value: "` + bed.LaggingPort + `"}]}]}}`,
@@ -62,13 +69,21 @@ func (s site) withoutOperator(run func()) {
 	s.kubectl("scale", "deployment/operator", "--replicas=1")
 }
 
-func (s site) named(name string) site { return site{s.T, s.namespace, name} }
+func (s site) named(name string) site {
+	s.name = name
+	return s
+}
 
 func (s site) check(err error) {
 	s.Helper()
 	if err != nil {
 		s.Fatal(err)
 	}
+}
+
+func (s site) fails(err error, text string) {
+	s.Helper()
+	s.check(unless(err != nil && strings.Contains(err.Error(), text), "got the error %v, want %q", err, text))
 }
 
 func (s site) equal(got, want any) {
@@ -87,17 +102,17 @@ func (s site) run(input string, command ...string) string {
 
 func (s site) kubectl(args ...string) string {
 	s.Helper()
-	return s.run("", append([]string{"kubectl", "-n", s.namespace}, args...)...)
+	return s.run("", append([]string{"kubectl", "-n", s.namespace, "--as=" + s.as}, args...)...)
 }
 
 func (s site) helm(args ...string) string {
 	s.Helper()
-	return s.run("", append([]string{"helm", "-n", s.namespace}, args...)...)
+	return s.run("", append([]string{"helm", "-n", s.namespace, "--kube-as-user=" + s.as}, args...)...)
 }
 
 func (s site) apply(format string, args ...any) {
 	s.Helper()
-	s.run("---\n"+fmt.Sprintf(format, args...), "kubectl", "-n", s.namespace, "apply", "-f", "-")
+	s.run("---\n"+fmt.Sprintf(format, args...), "kubectl", "-n", s.namespace, "--as="+s.as, "apply", "-f", "-")
 }
 
 func manifest(kind, name, spec string) string {
@@ -149,7 +164,9 @@ func (s site) pods(label, value string) []corev1.Pod {
 // incarnations changes whenever a member restarts.
 func (s site) incarnations() (all []any) {
 	for _, pod := range s.pods(objects.ComponentLabel, "server") {
-		all = append(all, pod.Name, pod.UID, pod.Status.ContainerStatuses[0].RestartCount)
+		if pod.Labels[objects.InstanceLabel] == s.name {
+			all = append(all, pod.Name, pod.UID, pod.Status.ContainerStatuses[0].RestartCount)
+		}
 	}
 	return all
 }

@@ -1,11 +1,15 @@
 # The release's name is the name of the cluster. docs/kubernetes-chart.md explains how to run it.
 
+# Another name for the cluster, for example in a chart that has this one as a dependency.
+fullnameOverride: ""
 # From scripts/build-image, in a registry that your nodes can read.
 image: localhost/kvstore:0.2.0
 imagePullSecrets: []
 # 3, 5 or 7. A single member would create a new cluster after the loss of its volume. Remove members before you lower this.
 replicas: 3
 clusterDomain: cluster.local
+# Listen on IPv6 too, for a Kubernetes cluster with IPv6 or dual stack.
+ipv6: false
 storage:
   size: 10Gi
   # By default, the default class.
@@ -25,6 +29,7 @@ encryption:
 config: {}
 service:
   type: ClusterIP
+  annotations: {}
 resources:
   requests: {memory: 2Gi}
   limits: {memory: 2Gi}
@@ -32,6 +37,12 @@ resources:
 spread: true
 nodeSelector: {}
 tolerations: []
+# A constraint without a labelSelector counts the members.
+topologySpreadConstraints: []
+priorityClassName: ""
+podAnnotations: {}
+# Of the pods. By default, fsGroup is 65532. {runAsNonRoot: true} leaves the ids to the platform, as OpenShift needs.
+securityContext: {}
 # A continuous backup, to an existing claim or with rclone.
 backup:
   claimName: ""
@@ -42,6 +53,8 @@ backup:
   # A Secret whose entry "key" encrypts the backup.
   keySecretName: ""
   keep: ""
+  # By default, the agent requests 128 MiB of memory, and is limited to 2 GiB.
+  resources: {}
 # A PodMonitor and alert rules for the Prometheus operator. The metrics are then readable without a login.
 alerts:
   enabled: false

@@ -20,8 +20,9 @@ import (
 type KvstoreBackup struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
-	Spec              BackupSpec   `json:"spec"`
-	Status            BackupStatus `json:"status,omitempty"`
+	Spec              BackupSpec `json:"spec"`
+	// +kubebuilder:default={"observedGeneration":-1}
+	Status BackupStatus `json:"status,omitempty"`
 }
 
 // KvstoreBackupList is a list of KvstoreBackup.
@@ -37,12 +38,18 @@ func (b *KvstoreBackup) Conditions() *Conditioned { return &b.Status.Conditioned
 
 // BackupSpec describes a backup.
 // +kubebuilder:validation:XValidation:rule="!has(self.claimSize) || has(self.to.claimName)",message="needs to.claimName",fieldPath=".claimSize"
+// +kubebuilder:validation:XValidation:rule="!has(self.allKeyspaces) || !self.allKeyspaces || self.keyspace == 'default'",message="cannot be combined with keyspace",fieldPath=".allKeyspaces"
 type BackupSpec struct {
 	ClusterRef `json:",inline"`
 	// +kubebuilder:default=default
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="cannot change"
 	Keyspace KeyspaceName `json:"keyspace,omitempty"`
-	To       Location     `json:"to"`
+	// Back up every keyspace with its settings, also future ones.
+	AllKeyspaces bool     `json:"allKeyspaces,omitempty"`
+	To           Location `json:"to"`
+	// The name of an ended backup in the same location. Its files are otherwise kept by its own rules.
+	// +kubebuilder:validation:Pattern=`^[-._A-Za-z0-9]{1,64}$`
+	Replaces string `json:"replaces,omitempty"`
 	// Create the claim with this size if it does not exist. It is never deleted.
 	// +kubebuilder:validation:XValidation:rule="!quantity(string(self)).isLessThan(quantity('1Gi'))",message="must be at least 1Gi"
 	ClaimSize *resource.Quantity `json:"claimSize,omitempty"`

@@ -2,6 +2,7 @@ package v1alpha1
 
 import (
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
@@ -9,10 +10,12 @@ import (
 // KvstoreCluster is a cluster of kvstore with TLS and users.
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
+// +kubebuilder:subresource:scale:specpath=.spec.members,statuspath=.status.replicas,selectorpath=.status.selector
 // +kubebuilder:resource:categories=kvstore,shortName=kvc
 // +kubebuilder:metadata:annotations="helm.sh/resource-policy=keep"
 // +kubebuilder:validation:XValidation:rule="self.metadata.name.matches('^[a-z][-a-z0-9]{0,39}$')",message="metadata.name must begin with a letter, and have at most 40 letters, digits and hyphens"
 // +kubebuilder:validation:XValidation:rule="!self.metadata.name.matches('-(peers|learners|identity|ca|issued)$')",message="metadata.name must not end with -peers, -learners, -identity, -ca or -issued, which name parts of other clusters"
+// +kubebuilder:validation:XValidation:rule="!quantity(string(self.spec.storage.size)).isLessThan(quantity(string(oldSelf.spec.storage.size))) || has(oldSelf.status) && has(oldSelf.status.volumeSize) && !quantity(string(self.spec.storage.size)).isLessThan(quantity(string(oldSelf.status.volumeSize)))",message="cannot shrink below status.volumeSize, which the volumes have reached",fieldPath=".spec.storage.size"
 // +kubebuilder:printcolumn:name=Available,type=string,JSONPath=`.status.conditions[?(@.type=="Available")].status`
 // +kubebuilder:printcolumn:name=Members,type=string,JSONPath=`.status.current`
 // +kubebuilder:printcolumn:name=Leader,type=string,JSONPath=`.status.leader`
@@ -24,8 +27,9 @@ import (
 type KvstoreCluster struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
-	Spec              ClusterSpec   `json:"spec"`
-	Status            ClusterStatus `json:"status,omitempty"`
+	Spec              ClusterSpec `json:"spec"`
+	// +kubebuilder:default={"observedGeneration":-1}
+	Status ClusterStatus `json:"status,omitempty"`
 }
 
 // KvstoreClusterList is a list of KvstoreCluster.
@@ -74,8 +78,14 @@ type ClusterSpec struct {
 	Config map[string]string `json:"config,omitempty"`
 	// +optional
 	PodTemplate PodTemplate `json:"podTemplate,omitzero"`
+	// The resources of the cluster's Jobs and agents. By default, each requests 128 MiB of memory, and is limited to 2 GiB.
+	JobResources *corev1.ResourceRequirements `json:"jobResources,omitempty"`
 	// +optional
 	Service Service `json:"service,omitzero"`
+	// Create a NetworkPolicy for the cluster's pods.
+	NetworkPolicy *NetworkPolicy `json:"networkPolicy,omitempty"`
+	// Create a PodMonitor and alert rules for the Prometheus operator. The metrics are then readable without a login.
+	Monitoring *Monitoring `json:"monitoring,omitempty"`
 	// The ids of the members whose volumes may be deleted, from status.members.
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MaxLength=64
@@ -92,6 +102,8 @@ type ClusterSpec struct {
 	DeletionPolicy string `json:"deletionPolicy,omitempty"`
 	// Stop all actions of the operator on this cluster.
 	Paused bool `json:"paused,omitempty"`
+	// Stop all members and agents, and keep their volumes.
+	Stopped bool `json:"stopped,omitempty"`
 }
 
 // Upgrade controls what follows a change of the image.
@@ -103,10 +115,9 @@ type Upgrade struct {
 
 // Storage describes the volume of each member.
 type Storage struct {
-	// The size can only grow.
+	// Volumes can only grow. A size that they have not reached can be taken back.
 	// +kubebuilder:default="10Gi"
 	// +kubebuilder:validation:XValidation:rule="!quantity(string(self)).isLessThan(quantity('1Gi'))",message="must be at least 1Gi"
-	// +kubebuilder:validation:XValidation:rule="!quantity(string(self)).isLessThan(quantity(string(oldSelf)))",message="cannot shrink"
 	Size *resource.Quantity `json:"size,omitempty"`
 	// The storage class of new and replaced members.
 	ClassName *string `json:"className,omitempty"`
@@ -153,12 +164,18 @@ type PodTemplate struct {
 	Annotations map[string]string `json:"annotations,omitempty"`
 	// By default, a member requests 2 GiB of memory, and is limited to that.
 	Resources *corev1.ResourceRequirements `json:"resources,omitempty"`
-	// By default, voters need different hosts, and prefer different zones. {} removes these rules.
+	// Voters also need different hosts, and prefer different zones. {} or podAntiAffinity: {} removes these rules.
 	Affinity          *corev1.Affinity              `json:"affinity,omitempty"`
 	NodeSelector      map[string]string             `json:"nodeSelector,omitempty"`
 	Tolerations       []corev1.Toleration           `json:"tolerations,omitempty"`
 	PriorityClassName string                        `json:"priorityClassName,omitempty"`
 	ImagePullSecrets  []corev1.LocalObjectReference `json:"imagePullSecrets,omitempty"`
+	// A constraint without a labelSelector counts the voters, or the learners.
+	TopologySpreadConstraints []corev1.TopologySpreadConstraint `json:"topologySpreadConstraints,omitempty"`
+	// By default, fsGroup is 65532. {} leaves the ids to the platform, as OpenShift needs.
+	SecurityContext *corev1.PodSecurityContext `json:"securityContext,omitempty"`
+	// By default, a container has a read-only root and no privileges.
+	ContainerSecurityContext *corev1.SecurityContext `json:"containerSecurityContext,omitempty"`
 }
 
 // Service describes the Service for clients.
@@ -166,6 +183,23 @@ type Service struct {
 	// +kubebuilder:validation:Enum=ClusterIP;NodePort;LoadBalancer
 	Type        corev1.ServiceType `json:"type,omitempty"`
 	Annotations map[string]string  `json:"annotations,omitempty"`
+	// +kubebuilder:validation:Enum=SingleStack;PreferDualStack;RequireDualStack
+	IPFamilyPolicy *corev1.IPFamilyPolicy `json:"ipFamilyPolicy,omitempty"`
+	// +kubebuilder:validation:MaxItems=2
+	// +kubebuilder:validation:items:Enum=IPv4;IPv6
+	IPFamilies []corev1.IPFamily `json:"ipFamilies,omitempty"`
+}
+
+// NetworkPolicy limits the connections to the members and agents.
+type NetworkPolicy struct {
+	// The clients and Prometheus. The cluster's own pods and the operator are always allowed.
+	From []networkingv1.NetworkPolicyPeer `json:"from,omitempty"`
+}
+
+// Monitoring describes the PodMonitor and the PrometheusRule.
+type Monitoring struct {
+	// The labels by which Prometheus selects them.
+	Labels map[string]string `json:"labels,omitempty"`
 }
 
 // ClusterStatus is the observed state of a cluster.
@@ -187,6 +221,13 @@ type ClusterStatus struct {
 	Keyspaces []string `json:"keyspaces,omitempty"`
 	// The responding members of a cluster without a quorum, the one with the newest log first.
 	Survivors []Survivor `json:"survivors,omitempty"`
+	// The number of voters that have a pod, and their selector.
+	Replicas int32  `json:"replicas,omitempty"`
+	Selector string `json:"selector,omitempty"`
+	// The largest size that a member's volume has reached.
+	VolumeSize *resource.Quantity `json:"volumeSize,omitempty"`
+	// The kinds of the objects that spec.networkPolicy and spec.monitoring have created.
+	Extras []string `json:"extras,omitempty"`
 }
 
 // MemberStatus is the state of one member.

@@ -34,6 +34,7 @@ func AddToScheme(scheme *runtime.Scheme) {
 
 // The types of conditions. docs/kubernetes-resources.md explains them.
 const (
+	Ready             = "Ready"
 	Available         = "Available"
 	Redundant         = "Redundant"
 	Progressing       = "Progressing"
@@ -76,7 +77,7 @@ type ClusterRef struct {
 
 // Conditioned is the part that every status has.
 type Conditioned struct {
-	// The generation of the spec that this status describes.
+	// The generation of the spec that this status describes. It is -1 at first, so that Helm and Flux wait for the operator.
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 	// +listType=map
 	// +listMapKey=type

@@ -20,8 +20,9 @@ import (
 type KvstoreKeyspace struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
-	Spec              KeyspaceSpec   `json:"spec"`
-	Status            KeyspaceStatus `json:"status,omitempty"`
+	Spec              KeyspaceSpec `json:"spec"`
+	// +kubebuilder:default={"observedGeneration":-1}
+	Status KeyspaceStatus `json:"status,omitempty"`
 }
 
 // KvstoreKeyspaceList is a list of KvstoreKeyspace.
@@ -41,6 +42,7 @@ type KeyspaceSpec struct {
 	ClusterRef `json:",inline"`
 	// The name of the keyspace, if it is not that of this resource.
 	Name KeyspaceName `json:"name,omitempty"`
+	// The number of members that have a copy.
 	// +kubebuilder:default=3
 	// +kubebuilder:validation:Enum=1;3;5;7
 	Replicas int32 `json:"replicas,omitempty"`

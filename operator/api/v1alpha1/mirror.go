@@ -19,8 +19,9 @@ import (
 type KvstoreMirror struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
-	Spec              MirrorSpec   `json:"spec"`
-	Status            MirrorStatus `json:"status,omitempty"`
+	Spec              MirrorSpec `json:"spec"`
+	// +kubebuilder:default={"observedGeneration":-1}
+	Status MirrorStatus `json:"status,omitempty"`
 }
 
 // KvstoreMirrorList is a list of KvstoreMirror.

@@ -4,7 +4,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// KvstoreRestore replaces a cluster with a new one on new volumes, once it is confirmed.
+// KvstoreRestore replaces a cluster with a new one, once it is confirmed.
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
 // +kubebuilder:resource:categories=kvstore,shortName=kvr
@@ -19,8 +19,9 @@ import (
 type KvstoreRestore struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
-	Spec              RestoreSpec   `json:"spec"`
-	Status            RestoreStatus `json:"status,omitempty"`
+	Spec              RestoreSpec `json:"spec"`
+	// +kubebuilder:default={"observedGeneration":-1}
+	Status RestoreStatus `json:"status,omitempty"`
 }
 
 // KvstoreRestoreList is a list of KvstoreRestore.
@@ -46,14 +47,19 @@ type RestoreSpec struct {
 
 // RestoreSource is where the data of the new cluster comes from.
 // +kubebuilder:validation:XValidation:rule="(has(self.survivors) && self.survivors) != has(self.backup)",message="needs exactly one of survivors and backup"
+// +kubebuilder:validation:XValidation:rule="!has(self.inPlace) || !self.inPlace || !has(self.backup)",message="needs survivors",fieldPath=".inPlace"
 type RestoreSource struct {
 	// Use the member with the newest log, after a lost quorum.
-	Survivors bool          `json:"survivors,omitempty"`
-	Backup    *BackupSource `json:"backup,omitempty"`
+	Survivors bool `json:"survivors,omitempty"`
+	// Let the survivors continue on their volumes, with all keyspaces. The other members' volumes can never rejoin.
+	InPlace bool          `json:"inPlace,omitempty"`
+	Backup  *BackupSource `json:"backup,omitempty"`
 }
 
 // BackupSource is a moment in a backup. By default, it is the newest.
 // +kubebuilder:validation:XValidation:rule="!has(self.until) || !has(self.revision)",message="may have only one of until and revision"
+// +kubebuilder:validation:XValidation:rule="!has(self.allKeyspaces) || !self.allKeyspaces || !has(self.revision)",message="cannot be combined with revision, because each keyspace has its own: use until",fieldPath=".allKeyspaces"
+// +kubebuilder:validation:XValidation:rule="!has(self.skipKeyspaces) || has(self.allKeyspaces) && self.allKeyspaces",message="needs allKeyspaces",fieldPath=".skipKeyspaces"
 type BackupSource struct {
 	Location `json:",inline"`
 	// The Secret with the key of an encrypted backup.
@@ -62,6 +68,11 @@ type BackupSource struct {
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$')",message="must be the uuid of a cluster, as in its status"
 	ClusterID string `json:"clusterId,omitempty"`
+	// Restore every keyspace, from a backup with allKeyspaces.
+	AllKeyspaces bool `json:"allKeyspaces,omitempty"`
+	// Omit these, for example because their backup is damaged.
+	// +kubebuilder:validation:MaxItems=64
+	SkipKeyspaces []KeyspaceName `json:"skipKeyspaces,omitempty"`
 	// A time such as 2026-03-01T12:00:00Z.
 	// +kubebuilder:validation:Format=date-time
 	Until string `json:"until,omitempty"`
@@ -80,6 +91,9 @@ type RestoreStatus struct {
 	// The member whose data is used, or "backup".
 	Source    string     `json:"source,omitempty"`
 	Survivors []Survivor `json:"survivors,omitempty"`
+	// With inPlace: the members that are given up, and the keyspaces that are recovered besides default.
+	Lost      []string `json:"lost,omitempty"`
+	Keyspaces []string `json:"keyspaces,omitempty"`
 	// The newest revision in the backup.
 	BackupRevision int64 `json:"backupRevision,omitempty"`
 	// The source with the newest data.

@@ -1,17 +1,14 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
-	"strconv"
+	"strings"
 	"time"
 
-	"github.com/prometheus/common/expfmt"
-	"github.com/prometheus/common/model"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -21,6 +18,7 @@ import (
 	api "kvstore/operator/api/v1alpha1"
 	"kvstore/operator/internal/kvstore"
 	"kvstore/operator/internal/objects"
+	"kvstore/operator/internal/plan"
 )
 
 // A backup or a standby that is further behind than this, beyond its own interval, is not current.
@@ -31,40 +29,69 @@ func (o *operator) reconcileBackup(ctx context.Context, backup *api.KvstoreBacku
 	if err != nil {
 		return err
 	}
+	keep, sharers, rival, err := o.retention(ctx, backup)
+	if err != nil {
+		return err
+	}
 	if err := errors.Join(o.prepareBackup(ctx, s, backup), o.createClaim(ctx, s, backup)); err != nil {
 		return err
 	}
-	agent, verifier := s.BackupAgent(backup, s.Secrets[s.SecretName(objects.Backup)]), s.VerifyJob(backup)
-	if s.HasCheckedSpec() { // a wrong image must not stop the backup
+	agent, verifier := s.BackupAgent(backup, keep, s.Secrets[s.SecretName(objects.Backup)]), s.VerifyJob(backup)
+	if s.HasCheckedSpec() && (rival == "" || s.Agents[agent.Name] != nil) { // a wrong image must not stop the backup
 		if err := errors.Join(ensure(ctx, o, backup, agent), ensure(ctx, o, backup, verifier)); err != nil {
 			return err
 		}
+	} else if err := o.resumeAgent(ctx, s, agent); err != nil {
+		return err
+	}
+	if rival != "" {
+		return fmt.Errorf("the backup %s has the same location, and only one of the two is encrypted: choose another location", rival)
 	}
 	if err := o.describeVerification(ctx, s, backup, verifier); err != nil {
 		return err
 	}
-	status := &backup.Status
-	pods, problem := s.agents(agent)
-	var base time.Time
-	for _, pod := range pods {
-		if times := readTimes(ctx, pod); times.base.After(base) {
-			base, status.Newest = times.base, &metav1.Time{Time: times.newest}
+	keyspaces, success := []string{""}, "the agent stores the changes"
+	if backup.Spec.AllKeyspaces {
+		keyspaces, success = append([]string{"default"}, s.Status.Keyspaces...), success+" of all keyspaces"
+		for _, name := range s.Status.Keyspaces { // one that refuses must not stop the others
+			err = cmp.Or(err, o.createAgentUser(ctx, s, backup, "/keyspaces/"+name))
 		}
+	} else if len(s.Status.Keyspaces) > 0 {
+		success += " of the keyspace " + string(backup.Spec.Keyspace) + "; allKeyspaces would add the others"
+	}
+	if len(sharers) > 0 {
+		success += "; it shares its files with " + strings.Join(sharers, ", ") + ", so a file stays while any of them keeps it"
+	}
+	pods, problem := s.agents(agent)
+	if err != nil {
+		problem = err.Error()
+	}
+	return cmp.Or(o.describeBackup(ctx, s, backup, oldestTimes(ctx, pods, keyspaces), problem, success), s.checkRollout(agent))
+}
+
+func (o *operator) describeBackup(ctx context.Context, s *session, backup *api.KvstoreBackup, times backupTimes, problem, success string) error {
+	status := &backup.Status
+	if !times.base.IsZero() {
+		status.Newest = &metav1.Time{Time: times.newest}
+	}
+	if times.keyspace != "" {
+		problem = "the keyspace " + times.keyspace + ": " + problem
 	}
 	switch {
-	case status.Newest == nil:
+	case status.Newest == nil || times.base.IsZero() && times.isActive:
 		status.Set(api.Current, false, "Starting", "waiting for the first base: "+problem)
 	case time.Since(status.Newest.Time) > 2*backup.Spec.Changes.Value()+lagMax:
 		status.Set(api.Current, false, "Behind", "the agent does not store the changes: "+problem)
-	case !base.IsZero():
+	case !times.base.IsZero():
 		// Only a base begins a period.
-		periods, err := o.listPeriods(ctx, backup, s.ListJob(backup, backup.Spec.To, status.ClusterID, []int64{base.Unix(), time.Now().Unix() / 3600}))
+		job := s.ListJob(backup, backup.Spec.To, status.ClusterID, []int64{times.firstBase.Unix(), time.Now().Unix() / 3600})
+		periods, err := o.listPeriods(ctx, backup, s.Limits, job)
 		if err == nil {
 			status.Periods = periods
 		} else if status.Periods == nil || !errors.Is(err, errListing) {
 			return err
 		}
-		status.Set(api.Current, true, "Current", "the agent stores the changes")
+		status.Set(api.Current, true, "Current", success)
 	}
 	return nil
 }
@@ -105,6 +132,10 @@ func (o *operator) prepareBackup(ctx context.Context, s *session, backup *api.Kv
 	if status := &backup.Status; status.ClusterID != keyspace.ClusterID {
 		status.ClusterID, status.Newest, status.Periods = keyspace.ClusterID, nil, nil
 	}
+	return o.createAgentUser(ctx, s, backup, prefix)
+}
+
+func (o *operator) createAgentUser(ctx context.Context, s *session, backup *api.KvstoreBackup, prefix string) error {
 	const name = string(objects.Backup)
 	if err := s.do(ctx, http.MethodGet, prefix+"/auth/users/"+name, nil, nil); kvstore.StatusOf(err) != http.StatusNotFound {
 		return err
@@ -131,6 +162,12 @@ func (o *operator) describeVerification(ctx context.Context, s *session, backup 
 	var last objects.Outcome
 	var at time.Time
 	for _, job := range jobs {
+		if objects.LacksPod(job, time.Now()) {
+			if err := s.DryRun.Refusal([]client.Object{objects.JobPod(job)}, nil); err != nil {
+				backup.Status.Set(api.Verified, false, plan.Refused, "the trial restore cannot start, because Kubernetes refuses "+err.Error())
+				return nil
+			}
+		}
 		if outcome := objects.OutcomeOf(job, s.Pods); (outcome.Succeeded || outcome.Failed) && job.CreationTimestamp.After(at) {
 			last, at = outcome, job.CreationTimestamp.UTC()
 		}
@@ -144,35 +181,4 @@ func (o *operator) describeVerification(ctx context.Context, s *session, backup 
 		backup.Status.Set(api.Verified, false, "Scheduled", "the CronJob "+verifier.Name+" has not restored this backup yet")
 	}
 	return nil
-}
-
-type backupTimes struct{ base, newest time.Time }
-
-var metricsClient = http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-
-// readTimes returns zero unless the pod is an active agent with a base. It reads the metrics, because a standby has no status key.
-func readTimes(ctx context.Context, pod *corev1.Pod) backupTimes {
-	address := net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(objects.MetricsPort))
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/metrics", nil)
-	if err != nil || pod.Status.PodIP == "" {
-		return backupTimes{}
-	}
-	response, err := metricsClient.Do(request)
-	if err != nil {
-		return backupTimes{}
-	}
-	defer response.Body.Close()
-	parser := expfmt.NewTextParser(model.UTF8Validation)
-	families, err := parser.TextToMetricFamilies(io.LimitReader(response.Body, 1<<20))
-	gauge := func(name string) (value int64) {
-		for _, metric := range families["kvstore_backup_"+name].GetMetric() {
-			value = int64(metric.GetGauge().GetValue())
-		}
-		return value
-	}
-	base := gauge("base_timestamp_seconds")
-	if err != nil || gauge("active") == 0 || base == 0 {
-		return backupTimes{}
-	}
-	return backupTimes{time.Unix(base, 0), time.Unix(max(base, gauge("changes_timestamp_seconds")), 0)}
 }

@@ -1,19 +1,25 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 
 	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	api "kvstore/operator/api/v1alpha1"
 	"kvstore/operator/internal/kvstore"
+	"kvstore/operator/internal/objects"
 	"kvstore/operator/internal/plan"
 )
 
@@ -42,11 +48,19 @@ func (o *operator) reconcileCluster(ctx context.Context, request ctrl.Request) (
 			return ctrl.Result{RequeueAfter: busyInterval}, nil
 		}
 		failure := plan.Note{Reason: action.Reason, Message: fmt.Sprintf("failed at %s: %v", action.Message, err)}
-		if meta.IsNoMatchError(err) {
+		switch {
+		case meta.IsNoMatchError(err) && objects.Kind(action.Object) == objects.CertificateKind.Kind:
 			action.RefusalReason, failure.Message = "CertificatesInvalid", "spec.tls.issuerRef needs cert-manager: "+err.Error()
+		case meta.IsNoMatchError(err):
+			action.RefusalReason, failure.Message = plan.Refused, "spec.monitoring needs the Prometheus operator: "+err.Error()
+		case apierrors.IsAlreadyExists(err):
+			action.RefusalReason = "ForeignCluster"
+			failure.Message = fmt.Sprintf("the %s %s belongs to another installation: delete it, or choose another name for the cluster", objects.Kind(action.Object), action.Object.GetName())
+		case apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || apierrors.IsBadRequest(err):
+			action.RefusalReason = cmp.Or(action.RefusalReason, plan.Refused)
 		}
 		if action.RefusalReason != "" && isRefusal(err) {
-			next.Needs = append(next.Needs, plan.Note{Reason: action.RefusalReason, Message: failure.Message})
+			next.Needs = slices.Insert(next.Needs, 0, plan.Note{Reason: action.RefusalReason, Message: failure.Message})
 		} else {
 			next.Waits = slices.Insert(next.Waits, 0, failure)
 		}
@@ -57,7 +71,7 @@ func (o *operator) reconcileCluster(ctx context.Context, request ctrl.Request) (
 	next.Waits = slices.Concat(done, next.Waits)
 	after := state.KvstoreCluster.DeepCopy()
 	after.Status = next.Conclude()
-	isBusy := len(done) > 0 || len(next.Needs) == 0 && !state.Spec.Paused && after.Status.State != "Healthy"
+	isBusy := len(done) > 0 || len(next.Needs) == 0 && !state.Spec.Paused && !after.Status.Is(api.Ready)
 	return o.finish(ctx, state.KvstoreCluster, after, isBusy, done...)
 }
 
@@ -72,7 +86,7 @@ func isRefusal(err error) bool {
 
 func (o *operator) perform(ctx context.Context, state *plan.State, action plan.Action) error {
 	if action.Verb == plan.Call {
-		leader := asRoot(state, state.Leader)
+		leader := asRoot(state, cmp.Or(action.Node, state.Leader))
 		defer leader.Close()
 		return leader.Do(ctx, action.Request, nil)
 	}
@@ -80,7 +94,12 @@ func (o *operator) perform(ctx context.Context, state *plan.State, action plan.A
 	unchanged := metav1.Preconditions{UID: new(object.GetUID()), ResourceVersion: new(object.GetResourceVersion())}
 	switch action.Verb {
 	case plan.Save:
-		return o.save(ctx, object)
+		if err := o.save(ctx, object); !apierrors.IsAlreadyExists(err) {
+			return err
+		}
+		return o.relabel(ctx, state, object)
+	case plan.Patch:
+		return o.patchMetadata(ctx, object)
 	case plan.Evict:
 		unchanged.ResourceVersion = nil // the eviction itself changes the pod's status
 		return o.SubResource("eviction").Create(ctx, object, &policyv1.Eviction{DeleteOptions: &metav1.DeleteOptions{Preconditions: &unchanged}})
@@ -89,4 +108,19 @@ func (o *operator) perform(ctx context.Context, state *plan.State, action plan.A
 	default:
 		return o.Delete(ctx, object, client.Preconditions(unchanged), client.PropagationPolicy(metav1.DeletePropagationBackground))
 	}
+}
+
+// relabel makes an object visible again that has lost the cluster's labels. It returns AlreadyExists for that of another installation.
+func (o *operator) relabel(ctx context.Context, state *plan.State, desired client.Object) error {
+	existing := reflect.New(reflect.TypeOf(desired).Elem()).Interface().(client.Object)
+	existing.GetObjectKind().SetGroupVersionKind(desired.GetObjectKind().GroupVersionKind())
+	if err := o.live.Get(ctx, client.ObjectKeyFromObject(desired), existing); err != nil {
+		return err
+	}
+	instance := cmp.Or(existing.GetLabels()[objects.InstanceLabel], state.Name)
+	if !metav1.IsControlledBy(existing, state.KvstoreCluster) && (!objects.IsLeftover(existing) || instance != state.Name) {
+		return apierrors.NewAlreadyExists(schema.GroupResource{}, desired.GetName())
+	}
+	existing.SetLabels(labels.Merge(existing.GetLabels(), desired.GetLabels()))
+	return o.Update(ctx, existing)
 }

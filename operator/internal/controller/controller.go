@@ -18,8 +18,10 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/client-go/tools/events"
+	coreclient "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/client-go/tools/record"
 	"k8s.io/client-go/util/workqueue"
+	"k8s.io/utils/lru"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -44,38 +46,57 @@ const (
 type operator struct {
 	client.Client // reads from the cache
 	live          client.Reader
-	events        events.EventRecorder
-	domain        string
+	events        record.EventRecorder
+	equalPairs    *lru.Cache
+	site
 }
 
-// Parts returns the kinds of objects that a cluster consists of. Only those with the label of kvstore need to be cached.
+// Parts returns the kinds of objects that a cluster consists of. Except for claims, only those with the label of kvstore need to be cached.
 func Parts() []client.Object {
 	return []client.Object{
 		&appsv1.StatefulSet{}, &appsv1.Deployment{}, &batchv1.Job{}, &batchv1.CronJob{}, &policyv1.PodDisruptionBudget{},
-		&corev1.Pod{}, &corev1.PersistentVolumeClaim{}, &corev1.ConfigMap{}, &corev1.Secret{}, &corev1.Service{},
+		&corev1.Pod{}, &corev1.ConfigMap{}, &corev1.Secret{}, &corev1.Service{},
 	}
 }
 
 // Register adds all controllers to the manager.
 func Register(manager ctrl.Manager, domain string) error {
-	o := &operator{manager.GetClient(), manager.GetAPIReader(), manager.GetEventRecorder(objects.Manager), domain}
+	events, err := newRecorder(manager)
+	if err != nil {
+		return err
+	}
+	o := &operator{manager.GetClient(), manager.GetAPIReader(), events, lru.New(equalPairsMax), newSite(domain)}
 	toCluster := handler.EnqueueRequestsFromMapFunc(func(_ context.Context, object client.Object) []ctrl.Request {
 		name := object.GetLabels()[objects.InstanceLabel]
 		if restore, ok := object.(*api.KvstoreRestore); ok {
 			name = string(restore.Spec.Cluster)
 		}
+		if name == "" {
+			return nil
+		}
 		return []ctrl.Request{{NamespacedName: client.ObjectKey{Namespace: object.GetNamespace(), Name: name}}}
 	})
 	clusters := controllerFor(manager, &api.KvstoreCluster{})
-	for _, kind := range append(Parts(), &api.KvstoreRestore{}) {
+	for _, kind := range append(Parts(), &corev1.PersistentVolumeClaim{}, &api.KvstoreRestore{}) {
 		clusters.Watches(kind, toCluster)
 	}
 	return errors.Join(
 		clusters.Complete(reconcile.Func(o.reconcileCluster)),
-		controllerFor(manager, &api.KvstoreBackup{}).Owns(&batchv1.Job{}).Complete(attached(o, api.Current, o.reconcileBackup)),
-		controllerFor(manager, &api.KvstoreRestore{}).Owns(&batchv1.Job{}).Complete(attached(o, api.Complete, o.reconcileRestore)),
-		controllerFor(manager, &api.KvstoreKeyspace{}).Complete(attached(o, api.Available, o.reconcileKeyspace)),
-		controllerFor(manager, &api.KvstoreMirror{}).Complete(attached(o, api.Current, o.reconcileMirror)))
+		attachedFor(manager, &api.KvstoreBackup{}).Owns(&batchv1.Job{}).Complete(attached(o, api.Current, o.reconcileBackup)),
+		attachedFor(manager, &api.KvstoreRestore{}).Owns(&batchv1.Job{}).Complete(attached(o, api.Complete, o.reconcileRestore)),
+		attachedFor(manager, &api.KvstoreKeyspace{}).Complete(attached(o, api.Available, o.reconcileKeyspace)),
+		attachedFor(manager, &api.KvstoreMirror{}).Complete(attached(o, api.Current, o.reconcileMirror)))
+}
+
+// newRecorder uses the core API, because a namespace's administrator cannot grant events.k8s.io. By default, it would drop and merge events.
+func newRecorder(manager ctrl.Manager) (record.EventRecorder, error) {
+	core, err := coreclient.NewForConfigAndClient(manager.GetConfig(), manager.GetHTTPClient())
+	if err != nil {
+		return nil, err
+	}
+	broadcaster := record.NewBroadcaster(record.WithCorrelatorOptions(record.CorrelatorOptions{BurstSize: 500, QPS: 1, MaxEvents: 500}))
+	broadcaster.StartRecordingToSink(&coreclient.EventSinkImpl{Interface: core.Events("")})
+	return broadcaster.NewRecorder(manager.GetScheme(), corev1.EventSource{Component: objects.Manager}), nil
 }
 
 // A pass can wait for silent members, which must not hold up the other clusters.
@@ -89,6 +110,21 @@ func controllerFor(manager ctrl.Manager, resource client.Object) *ctrl.Builder {
 		})
 }
 
+// attachedFor also reacts to the specs of the namespace's clusters, so that Ready does not outlast a start or a stop.
+func attachedFor(manager ctrl.Manager, resource client.Object) *ctrl.Builder {
+	toAll := handler.EnqueueRequestsFromMapFunc(func(ctx context.Context, cluster client.Object) (requests []ctrl.Request) {
+		var all metav1.PartialObjectMetadataList
+		all.SetGroupVersionKind(api.GroupVersion.WithKind(objects.Kind(resource) + "List"))
+		_ = manager.GetClient().List(ctx, &all, client.InNamespace(cluster.GetNamespace())) // polling makes up for an error
+		for _, item := range all.Items {
+			requests = append(requests, ctrl.Request{NamespacedName: client.ObjectKeyFromObject(&item)})
+		}
+		return requests
+	})
+	return controllerFor(manager, resource).
+		Watches(&api.KvstoreCluster{}, toAll, builder.OnlyMetadata, builder.WithPredicates(predicate.GenerationChangedPredicate{}))
+}
+
 type resourceObject interface {
 	client.Object
 	Conditions() *api.Conditioned
@@ -99,32 +135,51 @@ type attachedObject interface {
 	ClusterName() string
 }
 
-// attached makes a controller for resources that refer to a cluster. An error of update makes the condition false.
+// rolloutError means that an agent of an earlier spec may still run. It makes only Ready false.
+type rolloutError struct{ error }
+
+// attached makes a controller for resources that refer to a cluster. Ready follows the condition, which an error of update makes false.
 func attached[T attachedObject](o *operator, condition string, update func(context.Context, T, objects.Cluster) error) reconcile.Func {
 	return func(ctx context.Context, request ctrl.Request) (ctrl.Result, error) {
 		before := reflect.New(reflect.TypeFor[T]().Elem()).Interface().(T)
 		if err := o.live.Get(ctx, request.NamespacedName, before); err != nil {
 			return ctrl.Result{}, client.IgnoreNotFound(err)
 		}
-		if before.GetDeletionTimestamp() != nil || before.Conditions().Is(api.Complete) || before.Conditions().Is(api.Failed) {
+		if before.GetDeletionTimestamp() != nil {
 			return ctrl.Result{}, nil
 		}
 		after, cluster := before.DeepCopyObject().(T), &api.KvstoreCluster{}
 		status := after.Conditions()
 		status.ObservedGeneration = after.GetGeneration()
+		if main := status.Get(condition); status.Is(api.Complete) || status.Is(api.Failed) {
+			status.Set(api.Ready, status.Is(condition), main.Reason, main.Message)
+			return o.finish(ctx, before, after, false)
+		}
 		err := o.live.Get(ctx, client.ObjectKey{Namespace: request.Namespace, Name: after.ClusterName()}, cluster)
-		if err == nil && cluster.Spec.Paused {
-			err = errors.New("spec.paused of the cluster stops all actions")
+		isSuspended := cluster.Spec.Paused || cluster.Spec.Stopped
+		var built objects.Cluster
+		if err == nil && !isSuspended {
+			if built, err = o.builder(ctx, o, cluster); err == nil {
+				err = update(ctx, after, built)
+			}
 		}
-		if err == nil {
-			err = update(ctx, after, objects.Cluster{KvstoreCluster: cluster, Domain: o.domain})
-		}
-		if apierrors.IsConflict(err) {
+		rollout, isRolling := errors.AsType[rolloutError](err)
+		switch {
+		case apierrors.IsConflict(err):
 			return ctrl.Result{RequeueAfter: busyInterval}, nil
-		} else if err != nil {
+		case cluster.Spec.Paused:
+			status.Set(condition, false, "Waiting", "spec.paused of the cluster stops all actions")
+		case cluster.Spec.Stopped:
+			status.Set(condition, false, plan.Stopped, "the cluster is stopped")
+		case err != nil && !isRolling:
 			status.Set(condition, false, "Waiting", err.Error())
 		}
-		return o.finish(ctx, before, after, !status.Is(condition))
+		if main := status.Get(condition); isRolling && status.Is(condition) {
+			status.Set(api.Ready, false, "Updating", rollout.Error())
+		} else {
+			status.Set(api.Ready, status.Is(condition) || isSuspended && condition != api.Complete, main.Reason, main.Message)
+		}
+		return o.finish(ctx, before, after, !status.Is(api.Ready))
 	}
 }
 
@@ -146,6 +201,9 @@ func (o *operator) finish(ctx context.Context, before, after resourceObject, isB
 		was, note := before.Conditions().Get(now.Type), plan.Note{Reason: now.Reason, Message: now.Message}
 		// The messages of these repeat the problems of members, which the waits already have.
 		isSummary := now.Type == api.Available || now.Type == api.Redundant || now.Reason == plan.QuorumLost
+		if now.Type == api.Ready {
+			continue // it repeats another condition
+		}
 		if was.Type == "" && now.Status == metav1.ConditionFalse && len(reported) > 0 {
 			continue // a new cluster has nothing yet
 		}
@@ -163,8 +221,7 @@ func (o *operator) record(ctx context.Context, resource client.Object, isWarning
 	if isWarning {
 		severity = corev1.EventTypeWarning
 	}
-	// The recorder merges events that differ only in their message.
-	o.events.Eventf(resource, nil, severity, note.Reason, kind+"-"+objects.Hash(message), "%s", message)
+	o.events.Event(resource, severity, note.Reason, message)
 	ctrl.LoggerFrom(ctx).Info(message, "event", kind, "reason", note.Reason)
 }
 
@@ -184,16 +241,16 @@ func ensure[T client.Object](ctx context.Context, o *operator, owner client.Obje
 	existing := reflect.New(reflect.TypeFor[T]().Elem()).Interface().(T)
 	if err := o.live.Get(ctx, client.ObjectKeyFromObject(desired), existing); client.IgnoreNotFound(err) != nil {
 		return err
-	} else if err == nil && !metav1.IsControlledBy(existing, owner) {
+	} else if err == nil && !metav1.IsControlledBy(existing, owner) && !objects.IsLeftover(existing) {
 		return fmt.Errorf("the %s %s has another owner", objects.Kind(desired), desired.GetName())
 	}
-	if !objects.Replace(existing, desired) {
+	if !objects.Replace(existing, desired) && !(dryRun{operator: o, ctx: ctx}).Differs(existing, desired) {
 		return nil
 	}
 	if err := o.save(ctx, desired); err != nil {
 		return err
 	}
-	o.acted(ctx, owner, "Configuring", "saving the %s %s, because it is missing or outdated", objects.Kind(desired), desired.GetName())
+	o.acted(ctx, owner, "Configuring", "saving the %s %s, because it is missing, outdated or was changed", objects.Kind(desired), desired.GetName())
 	return nil
 }
 

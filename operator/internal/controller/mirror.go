@@ -29,6 +29,8 @@ func (o *operator) reconcileMirror(ctx context.Context, mirror *api.KvstoreMirro
 		if err := ensure(ctx, o, mirror, agent); err != nil {
 			return err
 		}
+	} else if err := o.resumeAgent(ctx, s, agent); err != nil {
+		return err
 	}
 	var state struct {
 		Role    string
@@ -56,5 +58,5 @@ func (o *operator) reconcileMirror(ctx context.Context, mirror *api.KvstoreMirro
 	default:
 		status.Set(api.Current, false, "Behind", "the standby does not follow its source: "+cmp.Or(state.Report.Error, problem))
 	}
-	return nil
+	return s.checkRollout(agent)
 }

@@ -19,8 +19,10 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	api "kvstore/operator/api/v1alpha1"
@@ -32,14 +34,17 @@ import (
 
 // observe returns nil if the cluster does not exist.
 func (o *operator) observe(ctx context.Context, reader client.Reader, key client.ObjectKey) (*plan.State, error) {
-	s := &plan.State{Cluster: objects.Cluster{KvstoreCluster: &api.KvstoreCluster{}, Domain: o.domain}}
-	if err := o.live.Get(ctx, key, s.KvstoreCluster); err != nil {
+	resource := &api.KvstoreCluster{}
+	if err := o.live.Get(ctx, key, resource); err != nil {
 		return nil, client.IgnoreNotFound(err)
 	}
+	cluster, err := o.builder(ctx, reader, resource)
+	s := &plan.State{Cluster: cluster, DryRun: dryRun{o, ctx, cluster.Limits}}
 	all := s.Selector("")
-	err := errors.Join(
+	err = errors.Join(err,
 		list(ctx, reader, s.Namespace, all, &appsv1.StatefulSetList{}, &s.Sets),
-		list(ctx, reader, s.Namespace, s.Selector("server"), &corev1.PersistentVolumeClaimList{}, &s.Claims),
+		readClaims(ctx, reader, s),
+		list(ctx, reader, s.Namespace, all, &appsv1.DeploymentList{}, &s.Agents),
 		list(ctx, reader, s.Namespace, all, &batchv1.JobList{}, &s.Jobs),
 		list(ctx, reader, s.Namespace, all, &corev1.PodList{}, &s.Pods),
 		list(ctx, reader, s.Namespace, all, &corev1.ConfigMapList{}, &s.ConfigMaps),
@@ -61,6 +66,20 @@ func (o *operator) observe(ctx context.Context, reader client.Reader, key client
 	return s, nil
 }
 
+func readClaims(ctx context.Context, reader client.Reader, s *plan.State) error {
+	err := list(ctx, reader, s.Namespace, nil, &corev1.PersistentVolumeClaimList{}, &s.Claims)
+	s.ForeignClaims = map[string]*corev1.PersistentVolumeClaim{}
+	for name, claim := range s.Claims {
+		if labels.SelectorFromSet(s.Selector("server")).Matches(labels.Set(claim.Labels)) {
+			continue
+		}
+		if delete(s.Claims, name); s.RoleOfClaim(name) != "" {
+			s.ForeignClaims[name] = claim
+		}
+	}
+	return err
+}
+
 // readUncached reads the objects that only some clusters need.
 func (o *operator) readUncached(ctx context.Context, s *plan.State) error {
 	for _, name := range s.AdoptedSecrets() {
@@ -71,20 +90,32 @@ func (o *operator) readUncached(ctx context.Context, s *plan.State) error {
 			return err
 		}
 	}
+	var err error
 	if s.DeletionTimestamp != nil {
-		definition := &metav1.PartialObjectMetadata{TypeMeta: metav1.TypeMeta{APIVersion: "apiextensions.k8s.io/v1", Kind: "CustomResourceDefinition"}}
-		err := o.live.Get(ctx, client.ObjectKey{Name: "kvstoreclusters." + api.Group}, definition)
-		s.DefinitionDeleted = definition.DeletionTimestamp != nil
+		s.DefinitionDeleted, err = o.isDefinitionDeleted(ctx, s.KvstoreCluster)
 		return err
 	}
 	if s.Spec.TLS.IssuerRef != nil {
-		certificates := &unstructured.UnstructuredList{Object: map[string]any{"apiVersion": "cert-manager.io/v1", "kind": "CertificateList"}}
-		// Without cert-manager, the attempt to create one reports that.
-		if err := list(ctx, o.live, s.Namespace, s.Selector(""), certificates, &s.Certificates); !meta.IsNoMatchError(err) {
-			return client.IgnoreNotFound(err)
+		s.Certificates, err = o.listOptional(ctx, s, objects.CertificateKind)
+	}
+	s.Extras = map[string]*unstructured.Unstructured{}
+	for _, extra := range s.Cluster.Extras() {
+		if extra.Desired != nil || slices.Contains(s.Status.Extras, extra.Kind) {
+			found, failure := o.listOptional(ctx, s, extra.GroupVersionKind)
+			s.Extras[extra.Kind], err = found[s.Name], errors.Join(err, failure)
 		}
 	}
-	return nil
+	return err
+}
+
+// listOptional finds nothing if the kind is not installed or not allowed. The attempt to create such an object reports that.
+func (o *operator) listOptional(ctx context.Context, s *plan.State, kind schema.GroupVersionKind) (found map[string]*unstructured.Unstructured, err error) {
+	items := &unstructured.UnstructuredList{}
+	items.SetGroupVersionKind(kind.GroupVersion().WithKind(kind.Kind + "List"))
+	if err = list(ctx, o.live, s.Namespace, s.Selector(""), items, &found); meta.IsNoMatchError(err) || apierrors.IsForbidden(err) {
+		return nil, nil
+	}
+	return found, client.IgnoreNotFound(err)
 }
 
 // connect uses the pod's address, because DNS lags behind a restart.
@@ -148,15 +179,20 @@ func findLeader(ctx context.Context, s *plan.State) {
 	s.Keyspaces = slices.DeleteFunc(catalog.Keyspaces, func(keyspace kvstore.Keyspace) bool { return keyspace.Name == "default" })
 }
 
-// session calls a cluster as root, for the resources that are attached to it. Its state has only pods, ConfigMaps and Secrets.
+// session calls a cluster as root, for the resources that are attached to it. Its state has only agents, pods, ConfigMaps and Secrets.
 type session struct{ plan.State }
 
 func (o *operator) newSession(ctx context.Context, cluster objects.Cluster) (*session, error) {
-	s := &session{plan.State{Cluster: cluster}}
 	if !cluster.Status.Is(api.Available) {
 		return nil, fmt.Errorf("the cluster %s is not available", cluster.Name)
 	}
+	return o.sessionOf(ctx, cluster)
+}
+
+func (o *operator) sessionOf(ctx context.Context, cluster objects.Cluster) (*session, error) {
+	s := &session{plan.State{Cluster: cluster, DryRun: dryRun{o, ctx, cluster.Limits}}}
 	return s, errors.Join(
+		list(ctx, o, s.Namespace, s.Selector(""), &appsv1.DeploymentList{}, &s.Agents),
 		list(ctx, o, s.Namespace, s.Selector(""), &corev1.PodList{}, &s.Pods),
 		list(ctx, o, s.Namespace, s.Selector(""), &corev1.ConfigMapList{}, &s.ConfigMaps),
 		list(ctx, o, s.Namespace, s.Selector(""), &corev1.SecretList{}, &s.Secrets))
@@ -182,10 +218,39 @@ func (s *session) do(ctx context.Context, method, path string, body map[string]a
 // agents returns the pods of a Deployment, and the problem of one of them.
 func (s *session) agents(agent *appsv1.Deployment) (pods []*corev1.Pod, problem string) {
 	problem = "see the log of the Deployment " + agent.Name
+	for _, condition := range ptr.Deref(s.Agents[agent.Name], appsv1.Deployment{}).Status.Conditions {
+		if condition.Type == appsv1.DeploymentReplicaFailure && condition.Status == corev1.ConditionTrue {
+			problem = "Kubernetes refuses its pod: " + condition.Message
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(s.Pods)) {
 		if pod := s.Pods[name]; pod.Labels[objects.AgentLabel] == agent.Name && pod.DeletionTimestamp == nil {
 			pods, problem = append(pods, pod), cmp.Or(objects.PodProblem(pod), problem)
 		}
 	}
 	return pods, problem
+}
+
+// resumeAgent starts a stopped agent as it was, for the time in which it cannot get its spec.
+func (o *operator) resumeAgent(ctx context.Context, s *session, agent *appsv1.Deployment) error {
+	existing := s.Agents[agent.Name]
+	if existing == nil || *existing.Spec.Replicas > 0 || existing.Labels[objects.ManagerLabel] != objects.Manager {
+		return nil
+	}
+	existing.Spec.Replicas = agent.Spec.Replicas
+	return o.Update(ctx, existing)
+}
+
+// checkRollout returns a rolloutError unless all pods of an agent are those of its spec.
+func (s *session) checkRollout(agent *appsv1.Deployment) error {
+	if !s.HasCheckedSpec() {
+		return rolloutError{errors.New("the agent stays as it is until the cluster's settings have passed their check")}
+	}
+	existing := ptr.Deref(s.Agents[agent.Name], appsv1.Deployment{})
+	status := existing.Status
+	if status.ObservedGeneration >= max(existing.Generation, agent.Generation) && status.UpdatedReplicas == status.Replicas && status.ReadyReplicas > 0 {
+		return nil
+	}
+	_, problem := s.agents(agent)
+	return rolloutError{errors.New("waiting for the new agent: " + problem)}
 }

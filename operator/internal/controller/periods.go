@@ -15,6 +15,7 @@ import (
 
 	api "kvstore/operator/api/v1alpha1"
 	"kvstore/operator/internal/objects"
+	"kvstore/operator/internal/quota"
 )
 
 // The client omits older periods.
@@ -23,7 +24,7 @@ const listedPeriodsMax = 25
 var errListing = errors.New("listing the backup")
 
 // listPeriods runs a ListJob in place of the owner's earlier one. It returns errListing until that ends, and then at least one period.
-func (o *operator) listPeriods(ctx context.Context, owner client.Object, desired *batchv1.Job) ([]api.Period, error) {
+func (o *operator) listPeriods(ctx context.Context, owner client.Object, limits quota.Limits, desired *batchv1.Job) ([]api.Period, error) {
 	var jobs map[string]*batchv1.Job
 	var pods map[string]*corev1.Pod
 	if err := errors.Join(
@@ -40,6 +41,11 @@ func (o *operator) listPeriods(ctx context.Context, owner client.Object, desired
 		}
 	}
 	job := jobs[desired.Name]
+	if job == nil || objects.LacksPod(job, time.Now()) {
+		if err := (dryRun{o, ctx, limits}).Refusal([]client.Object{objects.JobPod(desired)}, nil); err != nil {
+			return nil, fmt.Errorf("%w: Kubernetes refuses %w", errListing, err)
+		}
+	}
 	if job == nil {
 		return nil, cmp.Or(client.IgnoreAlreadyExists(o.Create(ctx, desired)), errListing)
 	}

@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	api "kvstore/operator/api/v1alpha1"
+	"kvstore/operator/internal/kvstore"
 	"kvstore/operator/internal/objects"
 	"kvstore/operator/internal/plan"
 )
@@ -31,23 +32,35 @@ func (o *operator) reconcileRestore(ctx context.Context, restore *api.KvstoreRes
 	status := &restore.Status
 	hasBegun := id.Origin != nil && id.Origin.Restore == restore.UID
 	progress, need := cluster.Status.Get(api.Progressing), cluster.Status.Get(api.ActionNeeded)
+	obstacle := progress.Message
+	if need.Reason == plan.Refused || need.Reason == plan.RecoveryRefused || need.Message != "" && !cluster.Status.Is(api.Progressing) {
+		obstacle = need.Message
+	}
+	isRecovered := id.Recovery != nil && id.Recovery.Restore == restore.UID && id.Recovery.From != id.ClusterID
 	switch {
+	case isRecovered && len(id.Recovery.Keyspaces) == 0:
+		status.ClusterID = id.ClusterID
+		status.Set(api.Complete, true, api.Complete, "the recovered cluster has the id "+id.ClusterID+"; the lost members join once they have empty volumes")
 	case hasBegun && id.ClusterID != "":
 		status.ClusterID = id.ClusterID
-		status.Set(api.Complete, true, api.Complete, "the new cluster has the id "+id.ClusterID+"; the old claims stay until you delete them")
+		status.Set(api.Complete, true, api.Complete, "the new cluster has the id "+id.ClusterID+" and the claims "+id.ClaimName(cluster.Name)+"-*; the older ones stay until you delete them")
+	case isRecovered:
+		status.Set(api.Complete, false, "Restoring", obstacle)
 	case hasBegun && need.Reason == "RestoreFailed":
 		fail(status, "the previous cluster stays, because the restore has failed: "+need.Message)
 	case restore.NeedsOutage() && cluster.Status.Is(api.Available) && !(hasBegun && id.Origin.Staged):
 		// This is final, or the consent would wait for the next outage.
 		fail(status, "nothing was changed, because the cluster has a quorum")
 	case hasBegun:
-		status.Set(api.Complete, false, "Restoring", progress.Message)
+		status.Set(api.Complete, false, "Restoring", obstacle)
 	case id.ClusterID == "":
 		return errors.New("the cluster is still being created or restored")
 	case status.Replaces != "" && status.Replaces != id.ClusterID:
 		fail(status, "cluster "+status.Replaces+" has been replaced meanwhile")
+	case restore.IsConfirmed() && (need.Reason == plan.Refused || need.Reason == plan.RecoveryRefused):
+		status.Set(api.Complete, false, need.Reason, need.Message)
 	case restore.IsConfirmed():
-		status.Set(api.Complete, false, "Confirmed", cmp.Or(progress.Message, need.Message))
+		status.Set(api.Complete, false, "Confirmed", obstacle)
 	default:
 		return o.planRestore(ctx, restore, cluster, id.ClusterID)
 	}
@@ -62,7 +75,13 @@ func fail(status *api.RestoreStatus, why string) {
 func (o *operator) planRestore(ctx context.Context, restore *api.KvstoreRestore, cluster objects.Cluster, id string) error {
 	status := &restore.Status
 	if status.Replaces == "" {
-		status.DuringOutage = !cluster.Status.Is(api.Available) || cluster.Status.Get(api.Available).LastTransitionTime.After(restore.CreationTimestamp.Time)
+		// The start after a stop is not an outage.
+		available, wasStopped := cluster.Status.Get(api.Available), status.Get(api.Complete).Reason == plan.Stopped
+		if wasStopped && !cluster.Status.Is(api.Available) && available.Reason != plan.QuorumLost {
+			status.Set(api.Complete, false, plan.Stopped, "waiting for the cluster to start")
+			return nil
+		}
+		status.DuringOutage = !cluster.Status.Is(api.Available) || !wasStopped && available.LastTransitionTime.After(restore.CreationTimestamp.Time)
 	}
 	// Consent is for the plan that was shown, so its source never changes.
 	isFirst := status.Source == ""
@@ -97,8 +116,8 @@ func (o *operator) planRestore(ctx context.Context, restore *api.KvstoreRestore,
 	if !cluster.Status.Is(api.Available) {
 		summary += fmt.Sprintf(". The cluster had reached at least revision %d", cluster.Status.Revision)
 	}
-	if names := cluster.Status.Keyspaces; len(names) > 0 {
-		summary += ". These keyspaces are not restored, and stay on the old claims: " + strings.Join(names, ", ")
+	if from, names := restore.Spec.From, cluster.Status.Keyspaces; len(names) > 0 && !from.InPlace && (from.Backup == nil || !from.Backup.AllKeyspaces) {
+		summary += ". Without allKeyspaces or inPlace, these keyspaces are not restored, and stay on the old claims: " + strings.Join(names, ", ")
 	}
 	status.Set(api.Planned, true, api.Planned, summary)
 	switch restore.Spec.Confirm {
@@ -135,6 +154,9 @@ func (o *operator) planFromBackup(ctx context.Context, restore *api.KvstoreResto
 		return "", err
 	}
 	restore.Status.Source, restore.Status.BackupRevision = "backup", last.LastRevision
+	if from.AllKeyspaces {
+		moment += " in all keyspaces of the backup"
+	}
 	return "restores " + moment + "; " + span, nil
 }
 
@@ -142,7 +164,7 @@ func (o *operator) planFromBackup(ctx context.Context, restore *api.KvstoreResto
 func (o *operator) listForRestore(ctx context.Context, restore *api.KvstoreRestore, cluster objects.Cluster, at api.Location, id string) ([]api.Period, error) {
 	job := cluster.ListJob(restore, at, id, nil)
 	job.Spec.TTLSecondsAfterFinished = new(int32(120))
-	return o.listPeriods(ctx, restore, job)
+	return o.listPeriods(ctx, restore, cluster.Limits, job)
 }
 
 func (o *operator) planFromSurvivors(ctx context.Context, restore *api.KvstoreRestore, cluster objects.Cluster) (string, error) {
@@ -153,8 +175,15 @@ func (o *operator) planFromSurvivors(ctx context.Context, restore *api.KvstoreRe
 	if len(status.Survivors) == 0 {
 		return "", errors.New("no member with data responds: repair one, or restore a backup")
 	}
+	var consequences string
+	if restore.Spec.From.InPlace {
+		var err error
+		if consequences, err = o.planRecovery(ctx, restore, cluster); err != nil {
+			return "", err
+		}
+	}
 	status.Source = status.Survivors[0].Name
-	summary := fmt.Sprintf("restores %s at revision %d, and the rest of its log", status.Source, status.Survivors[0].Revision)
+	summary := fmt.Sprintf("restores %s at revision %d, and the rest of its log%s", status.Source, status.Survivors[0].Revision, consequences)
 	for _, member := range cluster.Status.Members {
 		if !slices.ContainsFunc(status.Survivors, func(survivor api.Survivor) bool { return survivor.Name == member.Name }) {
 			summary += "; " + member.Name + " is silent or empty"
@@ -176,4 +205,43 @@ func (o *operator) planFromSurvivors(ctx context.Context, restore *api.KvstoreRe
 		return fmt.Sprintf("%s; the backup %s reaches revision %d", summary, name, status.BackupRevision), nil
 	}
 	return summary, nil
+}
+
+// planRecovery gets the servers' own plan. The lost members are those that were silent or empty at first.
+func (o *operator) planRecovery(ctx context.Context, restore *api.KvstoreRestore, cluster objects.Cluster) (string, error) {
+	status := &restore.Status
+	s, err := o.sessionOf(ctx, cluster)
+	if err != nil || s.Pods[status.Survivors[0].Name] == nil {
+		return "", cmp.Or(err, errors.New(status.Survivors[0].Name+" has no pod"))
+	}
+	survivor := asRoot(&s.State, status.Survivors[0].Name)
+	defer survivor.Close()
+	if status.Source == "" {
+		var known kvstore.Status
+		if err := survivor.Get(ctx, "/cluster/status?timeout=1s", &known); err != nil {
+			return "", err
+		}
+		status.Lost = nil
+		for _, member := range known.Members {
+			if member.Role != "pending" && !slices.ContainsFunc(status.Survivors, func(one api.Survivor) bool { return one.Name == member.Name }) {
+				status.Lost = append(status.Lost, member.Name)
+			}
+		}
+	}
+	var result struct {
+		WithoutQuorum   []string `json:"without_quorum"`
+		WithoutReplicas []string `json:"without_replicas"`
+	}
+	if err := survivor.Do(ctx, plan.RecoveryRequest(restore, true), &result); err != nil {
+		return "", fmt.Errorf("the servers refuse a recovery in place: %w", err)
+	}
+	status.Keyspaces = slices.DeleteFunc(result.WithoutQuorum, func(name string) bool { return slices.Contains(result.WithoutReplicas, name) })
+	text := "; the volumes of " + strings.Join(status.Lost, ", ") + " can never rejoin"
+	if len(status.Keyspaces) > 0 {
+		text += "; these keyspaces are recovered from their survivors too: " + strings.Join(status.Keyspaces, ", ")
+	}
+	if len(result.WithoutReplicas) > 0 {
+		text += "; these keyspaces have no replica left, and need a backup: " + strings.Join(result.WithoutReplicas, ", ")
+	}
+	return text, nil
 }

@@ -35,8 +35,11 @@ type Member struct {
 	SilentMs          int64 `json:"silent_ms"` // 0 also if the leader has never heard from it
 }
 
-// KeyspacesLevel is the feature level that has keyspaces.
-const KeyspacesLevel = 10
+// The feature levels that bring keyspaces, and with which every leader has POST /cluster/rebuild.
+const (
+	KeyspacesLevel = 10
+	RebuildLevel   = 16
+)
 
 // Keyspace is the response to GET /keyspaces/NAME.
 type Keyspace struct {
@@ -50,8 +53,19 @@ type Keyspace struct {
 
 // Replica is the part of a keyspace on one node.
 type Replica struct {
-	Node  string `json:"node_id"`
-	State string
+	Node    string `json:"node_id"`
+	State   string
+	Problem string
+}
+
+// Problem returns that of a replica after a colon, or "".
+func (k Keyspace) Problem() string {
+	for _, replica := range k.Replicas {
+		if replica.Problem != "" {
+			return ": " + replica.Node + ": " + replica.Problem
+		}
+	}
+	return ""
 }
 
 // Node is one server's account of itself.

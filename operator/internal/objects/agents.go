@@ -1,7 +1,7 @@
 package objects
 
 import (
-	"fmt"
+	"slices"
 	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -34,6 +34,9 @@ func (c Cluster) backupPod(verb string, at api.Location, key api.Name, readOnly 
 		return p
 	}
 	p.env("KVSTORE_BACKUP", p.mountClaim("backups", string(at.ClaimName), readOnly)+"/kvstore")
+	if slices.Contains(c.SharedClaims, string(at.ClaimName)) {
+		return p
+	}
 	// Most volumes attach to one host at a time. The scheduler exempts the first pod from this rule.
 	p.Labels[claimLabel] = Hash(at.ClaimName)
 	p.Spec.Affinity = &corev1.Affinity{PodAffinity: &corev1.PodAffinity{
@@ -54,15 +57,16 @@ func (c Cluster) agent(owner client.Object, component string, p *pod, secrets ..
 		certificates = append(certificates, pair.Cert, cas)
 	}
 	p.Annotations[api.Group+"/certificates"] = Hash(certificates...)
-	p.flag("metrics", fmt.Sprint("0.0.0.0:", MetricsPort))
+	p.flag("metrics", c.listenAddress(MetricsPort))
 	p.main.Ports = []corev1.ContainerPort{{Name: "metrics", ContainerPort: MetricsPort}}
 	return &appsv1.Deployment{ObjectMeta: c.Owned(owner, name), Spec: appsv1.DeploymentSpec{
 		Selector: &metav1.LabelSelector{MatchLabels: map[string]string{AgentLabel: name}}, Template: p.PodTemplateSpec,
+		MinReadySeconds: 10, // an agent that exits at once must not replace one that works
 	}}
 }
 
 // BackupAgent stores bases and changes. With rclone, a second agent stands by.
-func (c Cluster) BackupAgent(backup *api.KvstoreBackup, user *corev1.Secret) *appsv1.Deployment {
+func (c Cluster) BackupAgent(backup *api.KvstoreBackup, keep string, user *corev1.Secret) *appsv1.Deployment {
 	spec := backup.Spec
 	p := c.backupPod("run", spec.To, spec.KeySecretName, false)
 	p.env("KVSTORE_SERVER", c.URL())
@@ -73,7 +77,11 @@ func (c Cluster) BackupAgent(backup *api.KvstoreBackup, user *corev1.Secret) *ap
 	p.flag("name", backup.Name)
 	p.flag("base", spec.Base)
 	p.flag("changes", spec.Changes)
-	p.flag("keep", spec.Keep)
+	p.flag("keep", keep)
+	p.flag("all-keyspaces", spec.AllKeyspaces)
+	if spec.Replaces != "" {
+		p.env("KVSTORE_BACKUP_REPLACES", spec.Replaces) // an older client would refuse the flag
+	}
 	agent := c.agent(backup, "backup", p, user)
 	if spec.To.Rclone != nil {
 		agent.Spec.Replicas = new(int32(2))
@@ -91,8 +99,13 @@ func (c Cluster) VerifyJob(backup *api.KvstoreBackup) *batchv1.CronJob {
 	p := c.backupPod("verify", backup.Spec.To, backup.Spec.KeySecretName, false)
 	p.main.Args = append(p.main.Args, "--restore", "--cluster="+backup.Status.ClusterID)
 	// The label ties a result to what was verified.
+	subject := []any{backup.UID, backup.Spec.To, backup.Spec.KeySecretName, backup.Status.ClusterID}
+	if backup.Spec.AllKeyspaces {
+		p.flag("all-keyspaces", true)
+		subject = append(subject, true)
+	}
 	metadata := metav1.ObjectMeta{Labels: c.Selector("verify")}
-	metadata.Labels[AgentLabel] = Hash(backup.UID, backup.Spec.To, backup.Spec.KeySecretName, backup.Status.ClusterID)
+	metadata.Labels[AgentLabel] = Hash(subject...)
 	return &batchv1.CronJob{ObjectMeta: c.Owned(backup, backup.Name+"-verify"), Spec: batchv1.CronJobSpec{
 		Schedule: backup.Spec.VerifySchedule, ConcurrencyPolicy: batchv1.ForbidConcurrent,
 		JobTemplate: batchv1.JobTemplateSpec{ObjectMeta: metadata, Spec: p.jobSpec(1)},

@@ -6,7 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"kvstore/operator/internal/pki"
 )
@@ -37,6 +37,9 @@ func (c Cluster) IssuedName(holder Holder) string { return c.Name + "-issued-" +
 
 // IssuerName is the Secret with the cluster's own CA, and the certificates that it has issued.
 func (c Cluster) IssuerName() string { return c.Name + "-issuer" }
+
+// BundleName is the ConfigMap with the CAs that clients must trust.
+func (c Cluster) BundleName() string { return c.Name + "-ca" }
 
 // Subject returns the names of a holder.
 func (c Cluster) Subject(holder Holder) pki.Subject {
@@ -71,6 +74,9 @@ func (c Cluster) Secret(holder Holder, pair pki.Pair, cas []byte) *corev1.Secret
 	}
 }
 
+// CertificateKind is that of cert-manager.
+var CertificateKind = schema.GroupVersionKind{Group: "cert-manager.io", Version: "v1", Kind: "Certificate"}
+
 // Certificate asks cert-manager for a certificate.
 func (c Cluster) Certificate(holder Holder) *unstructured.Unstructured {
 	spec := map[string]any{
@@ -84,9 +90,5 @@ func (c Cluster) Certificate(holder Holder) *unstructured.Unstructured {
 	} else {
 		spec["uris"], spec["usages"] = []string{subject.URIs[0].String()}, usages
 	}
-	certificate := &unstructured.Unstructured{}
-	utilruntime.Must(certificate.UnmarshalJSON([]byte(JSON(map[string]any{
-		"apiVersion": "cert-manager.io/v1", "kind": "Certificate", "metadata": c.Owned(c.KvstoreCluster, c.IssuedName(holder)), "spec": spec,
-	}))))
-	return certificate
+	return untyped(CertificateKind, c.Owned(c.KvstoreCluster, c.IssuedName(holder)), spec)
 }

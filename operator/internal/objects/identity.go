@@ -3,6 +3,7 @@ package objects
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -26,6 +27,12 @@ type Identity struct {
 	Adopted types.UID `json:"adopted,omitempty"`
 	// The id of the cluster that a restore replaces or has replaced.
 	Replaces string `json:"replaces,omitempty"`
+	// The voters may be required to have different hosts. Otherwise, the volumes of two may be tied to one.
+	IsSpread bool `json:"spread,omitempty"`
+	// The last recovery on these volumes.
+	Recovery *Recovery `json:"recovery,omitempty"`
+	// The ids before each recovery. The volumes of lost members still have them.
+	GivenUp []string `json:"givenUp,omitempty"`
 	// The cluster that returns if the restore fails.
 	Previous *Identity `json:"previous,omitempty"`
 }
@@ -37,6 +44,14 @@ type Origin struct {
 	Backup      *api.BackupSource `json:"backup,omitempty"`
 	RevisionGap int64             `json:"revisionGap"`
 	Staged      bool              `json:"staged,omitempty"` // the first member's volume has the data
+}
+
+// Recovery lets the survivors of a lost quorum continue on their volumes. They get a new cluster id.
+type Recovery struct {
+	Restore types.UID `json:"restore"`
+	From    string    `json:"from"` // the old id
+	// The ids of the keyspaces that must be recovered too, by name. Each gets a new one.
+	Keyspaces map[string]string `json:"keyspaces,omitempty"`
 }
 
 const identityKey = "identity.json"
@@ -60,6 +75,20 @@ func SplitClaimName(name string) (volumes int, pod string) {
 	template, pod, _ := strings.Cut(name, "-")
 	volumes, _ = strconv.Atoi(strings.TrimPrefix(template, "data"))
 	return volumes, pod
+}
+
+var claimName = regexp.MustCompile(`^data([1-9][0-9]{0,5})?-(.*?)(-learners)?-[0-9]$`)
+
+// RoleOfClaim returns "" unless a member could use a claim with this name.
+func (c Cluster) RoleOfClaim(name string) Role {
+	switch parts := claimName.FindStringSubmatch(name); {
+	case parts == nil || parts[2] != c.Name:
+		return ""
+	case parts[3] == "":
+		return Voter
+	default:
+		return Learner
+	}
 }
 
 // IdentityName is the name of the ConfigMap.

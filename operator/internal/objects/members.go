@@ -2,6 +2,7 @@ package objects
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -40,17 +41,18 @@ func (c Cluster) PodName(role Role, ordinal int32) string {
 	return fmt.Sprintf("%s-%d", c.SetName(role), ordinal)
 }
 
-func (c Cluster) selectorOf(role Role) *metav1.LabelSelector {
+// SelectorOf matches the pods and claims of one StatefulSet.
+func (c Cluster) SelectorOf(role Role) *metav1.LabelSelector {
 	return &metav1.LabelSelector{MatchLabels: labels.Merge(c.Selector("server"), labels.Set{RoleLabel: string(role)})}
 }
 
 // StatefulSet is Parallel, because the founders wait for each other, and OnDelete, because the operator chooses the order of restarts.
 func (c Cluster) StatefulSet(role Role, id Identity, replicas int32) *appsv1.StatefulSet {
 	return &appsv1.StatefulSet{ObjectMeta: c.Owned(c.KvstoreCluster, c.SetName(role)), Spec: appsv1.StatefulSetSpec{
-		Replicas: &replicas, ServiceName: c.Name + "-peers", Selector: c.selectorOf(role),
+		Replicas: &replicas, ServiceName: c.Name + "-peers", Selector: c.SelectorOf(role),
 		PodManagementPolicy:  appsv1.ParallelPodManagement,
 		UpdateStrategy:       appsv1.StatefulSetUpdateStrategy{Type: appsv1.OnDeleteStatefulSetStrategyType},
-		Template:             c.memberPod(role, id),
+		Template:             c.MemberTemplate(role, id),
 		VolumeClaimTemplates: []corev1.PersistentVolumeClaim{*c.Claim(role, id.VolumeName())},
 	}}
 }
@@ -58,7 +60,7 @@ func (c Cluster) StatefulSet(role Role, id Identity, replicas int32) *appsv1.Sta
 // Claim is the volume of a member. It has no owner.
 func (c Cluster) Claim(role Role, name string) *corev1.PersistentVolumeClaim {
 	return &corev1.PersistentVolumeClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: name, Labels: c.selectorOf(role).MatchLabels, Annotations: c.Kept(name).Annotations},
+		ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: name, Labels: c.SelectorOf(role).MatchLabels, Annotations: c.Kept(name).Annotations},
 		Spec:       claimSpec(*c.Spec.Storage.Size, c.Spec.Storage.ClassName),
 	}
 }
@@ -86,10 +88,11 @@ func (c Cluster) serverPod(component, node, file string) *pod {
 	return p
 }
 
-func (c Cluster) memberPod(role Role, id Identity) corev1.PodTemplateSpec {
+// MemberTemplate is the pod that the spec asks for.
+func (c Cluster) MemberTemplate(role Role, id Identity) corev1.PodTemplateSpec {
 	given := c.Spec.PodTemplate
 	metadata := metav1.ObjectMeta{
-		Labels:      labels.Merge(given.Labels, c.selectorOf(role).MatchLabels),
+		Labels:      labels.Merge(given.Labels, c.SelectorOf(role).MatchLabels),
 		Annotations: labels.Merge(given.Annotations, labels.Set{VersionAnnotation: c.Version(id)}),
 	}
 	p := c.serverPod("server", "$(POD)", FileOf(metadata))
@@ -114,22 +117,44 @@ func (c Cluster) memberPod(role Role, id Identity) corev1.PodTemplateSpec {
 	p.main.LivenessProbe = probe("/livez/process", 10*time.Second, time.Minute)
 	p.main.ReadinessProbe = probe("/readyz", 2*time.Second, 6*time.Second)
 	p.main.Resources = c.memberResources()
-	p.Spec.Affinity = given.Affinity
-	if given.Affinity == nil && role == Voter {
-		p.Spec.Affinity = &corev1.Affinity{PodAntiAffinity: &corev1.PodAntiAffinity{
-			RequiredDuringSchedulingIgnoredDuringExecution: []corev1.PodAffinityTerm{
-				{LabelSelector: c.selectorOf(Voter), TopologyKey: corev1.LabelHostname},
-			},
-			PreferredDuringSchedulingIgnoredDuringExecution: []corev1.WeightedPodAffinityTerm{
-				{Weight: 100, PodAffinityTerm: corev1.PodAffinityTerm{LabelSelector: c.selectorOf(Voter), TopologyKey: corev1.LabelTopologyZone}},
-			},
-		}}
-	}
+	p.Spec.Affinity, p.Spec.TopologySpreadConstraints = c.memberAffinity(role, id), c.spreadConstraints(role)
 	return p.PodTemplateSpec
 }
 
+// MemberPod is the pod that a StatefulSet with this template would create.
+func (c Cluster) MemberPod(template corev1.PodTemplateSpec, id Identity, name string) *corev1.Pod {
+	pod := PodOf(c.Namespace, name, template)
+	pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: id.VolumeName(), VolumeSource: claimSource(id.ClaimName(name))})
+	return pod
+}
+
+// DomainOfCertificate returns the DNS domain of the members in their Secret, or "".
+func (c Cluster) DomainOfCertificate(secret *corev1.Secret) string {
+	if pair, _ := Credentials(secret); pair.Leaf() != nil {
+		for _, name := range pair.Leaf().DNSNames {
+			if domain, found := strings.CutPrefix(name, "*."+c.Name+"-peers."+c.Namespace+".svc."); found {
+				return domain
+			}
+		}
+	}
+	return ""
+}
+
+// DomainOf returns the DNS domain in a member's address.
+func (c Cluster) DomainOf(pod corev1.PodSpec) string {
+	for _, container := range pod.Containers {
+		for _, argument := range container.Args {
+			if _, rest, found := strings.Cut(argument, "-peers."+c.Namespace+".svc."); found {
+				domain, _, _ := strings.Cut(rest, ":")
+				return domain
+			}
+		}
+	}
+	return ""
+}
+
 func (c Cluster) memberResources() corev1.ResourceRequirements {
-	return ptr.Deref(c.Spec.PodTemplate.Resources, memory("2Gi", "2Gi"))
+	return ptr.Deref(c.Spec.PodTemplate.Resources, c.Limits.Fit(resources("500m", "2Gi", "2", "2Gi")))
 }
 
 // restoreKey returns the Secret with which the founders read their restored data.

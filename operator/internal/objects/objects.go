@@ -7,19 +7,20 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"maps"
+	"net"
 	"reflect"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	api "kvstore/operator/api/v1alpha1"
+	"kvstore/operator/internal/quota"
 )
 
 // Labels.
@@ -41,15 +42,17 @@ const (
 	EtcdPort = 2379
 )
 
-const (
-	hashAnnotation = api.Group + "/hash"
-	keysAnnotation = api.Group + "/annotations"
-)
-
 // Cluster builds the objects of one cluster.
 type Cluster struct {
 	*api.KvstoreCluster
-	Domain string // of the Kubernetes cluster
+	// Of the Kubernetes cluster.
+	Domain            string
+	DomainProblem     string // with the operator's setting, which Domain then ignores
+	IPv6              bool   // is its primary family
+	OperatorNamespace string
+	// Of the cluster's namespace.
+	Limits       quota.Limits
+	SharedClaims []string // that several hosts can attach
 }
 
 // Selector matches all objects of the cluster, or those of one component.
@@ -102,37 +105,6 @@ func JSON(value any) string {
 	return string(text)
 }
 
-// Replace prepares desired to take the place of existing, which may be nil. It keeps the metadata that others have added. It returns
-// false if existing was made from the same object.
-func Replace(existing, desired client.Object) bool {
-	hash := Hash(desired)
-	annotations := labels.Merge(desired.GetAnnotations(), labels.Set{hashAnnotation: hash})
-	if own := desired.GetAnnotations(); len(own) > 0 {
-		annotations[keysAnnotation] = strings.Join(slices.Sorted(maps.Keys(own)), ",")
-	}
-	desired.SetAnnotations(annotations)
-	if reflect.ValueOf(existing).IsNil() {
-		return true
-	}
-	if service, ok := desired.(*corev1.Service); ok { // users and webhooks add settings of load balancers
-		spec := existing.(*corev1.Service).Spec
-		spec.Type, spec.Selector, spec.Ports = service.Spec.Type, service.Spec.Selector, service.Spec.Ports
-		if spec.Type != corev1.ServiceTypeLoadBalancer {
-			spec.LoadBalancerSourceRanges = nil
-		}
-		service.Spec = *spec.DeepCopy()
-	}
-	others := maps.Clone(existing.GetAnnotations())
-	for key := range strings.SplitSeq(others[keysAnnotation]+","+keysAnnotation, ",") {
-		delete(others, key)
-	}
-	desired.SetAnnotations(labels.Merge(others, annotations))
-	desired.SetLabels(labels.Merge(existing.GetLabels(), desired.GetLabels()))
-	desired.SetFinalizers(existing.GetFinalizers())
-	desired.SetResourceVersion(existing.GetResourceVersion())
-	return others[hashAnnotation] != hash
-}
-
 // Host returns the DNS name of a member.
 func (c Cluster) Host(pod string) string {
 	return fmt.Sprintf("%s.%s-peers.%s.svc.%s", pod, c.Name, c.Namespace, c.Domain)
@@ -140,6 +112,22 @@ func (c Cluster) Host(pod string) string {
 
 // RaftAddress returns the address at which the other members reach one.
 func (c Cluster) RaftAddress(pod string) string { return fmt.Sprintf("%s:%d", c.Host(pod), RaftPort) }
+
+// usesIPv6 is false unless something needs it, because a kernel may lack it.
+func (c Cluster) usesIPv6() bool {
+	service := c.Spec.Service
+	return c.IPv6 || slices.Contains(service.IPFamilies, corev1.IPv6Protocol) ||
+		ptr.Deref(service.IPFamilyPolicy, corev1.IPFamilyPolicySingleStack) != corev1.IPFamilyPolicySingleStack
+}
+
+// listenAddress serves IPv4 in either case.
+func (c Cluster) listenAddress(port int) string {
+	host := net.IPv4zero
+	if c.usesIPv6() {
+		host = net.IPv6zero
+	}
+	return (&net.TCPAddr{IP: host, Port: port}).String()
+}
 
 // URL returns the address for clients.
 func (c Cluster) URL() string {
@@ -158,6 +146,7 @@ func (c Cluster) PeerService() *corev1.Service {
 func (c Cluster) ClientService(open bool) *corev1.Service {
 	service := &corev1.Service{ObjectMeta: c.Owned(c.KvstoreCluster, c.Name), Spec: corev1.ServiceSpec{
 		Type: c.Spec.Service.Type, Selector: c.Selector("server"), Ports: []corev1.ServicePort{servicePort("https", HTTPPort)},
+		IPFamilyPolicy: c.Spec.Service.IPFamilyPolicy, IPFamilies: c.Spec.Service.IPFamilies,
 	}}
 	service.Annotations = c.Spec.Service.Annotations
 	if !open {
@@ -176,6 +165,6 @@ func servicePort(name string, port int32) corev1.ServicePort {
 // Budget allows one missing voter.
 func (c Cluster) Budget() *policyv1.PodDisruptionBudget {
 	return &policyv1.PodDisruptionBudget{ObjectMeta: c.Owned(c.KvstoreCluster, c.Name), Spec: policyv1.PodDisruptionBudgetSpec{
-		MaxUnavailable: new(intstr.FromInt32(1)), Selector: c.selectorOf(Voter),
+		MaxUnavailable: new(intstr.FromInt32(1)), Selector: c.SelectorOf(Voter),
 	}}
 }

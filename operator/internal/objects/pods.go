@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/utils/ptr"
 
 	api "kvstore/operator/api/v1alpha1"
 )
@@ -37,18 +38,12 @@ func (c Cluster) newPod(component, program string, args ...string) *pod {
 		AutomountServiceAccountToken: new(false), EnableServiceLinks: new(false),
 		NodeSelector: given.NodeSelector, Tolerations: given.Tolerations,
 		PriorityClassName: given.PriorityClassName, ImagePullSecrets: given.ImagePullSecrets,
-		SecurityContext: &corev1.PodSecurityContext{
-			RunAsNonRoot: new(true), FSGroup: new(int64(imageUser)), FSGroupChangePolicy: new(corev1.FSGroupChangeOnRootMismatch),
-			SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
-		},
+		SecurityContext: c.securityContext(),
 		Containers: []corev1.Container{{
 			Name: "kvstore", Image: c.Spec.Image, ImagePullPolicy: corev1.PullIfNotPresent, Command: []string{program}, Args: args,
 			TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
-			Resources:                memory("128Mi", "2Gi"),
-			SecurityContext: &corev1.SecurityContext{
-				ReadOnlyRootFilesystem: new(true), AllowPrivilegeEscalation: new(false),
-				Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
-			},
+			Resources:                ptr.Deref(c.Spec.JobResources, c.Limits.Fit(resources("100m", "128Mi", "1", "2Gi"))),
+			SecurityContext:          c.containerSecurityContext(),
 		}},
 	}
 	p.main = &p.Spec.Containers[0]
@@ -56,16 +51,46 @@ func (c Cluster) newPod(component, program string, args ...string) *pod {
 	return p
 }
 
-func memory(request, limit string) corev1.ResourceRequirements {
-	return corev1.ResourceRequirements{
-		Requests: corev1.ResourceList{corev1.ResourceMemory: resource.MustParse(request)},
-		Limits:   corev1.ResourceList{corev1.ResourceMemory: resource.MustParse(limit)},
+func (c Cluster) securityContext() *corev1.PodSecurityContext {
+	context := cmp.Or(c.Spec.PodTemplate.SecurityContext.DeepCopy(),
+		&corev1.PodSecurityContext{FSGroup: new(int64(imageUser)), FSGroupChangePolicy: new(corev1.FSGroupChangeOnRootMismatch)})
+	context.FSGroup = cmp.Or(context.FSGroup, context.RunAsGroup, context.RunAsUser) // only this group can read the Secrets
+	context.RunAsNonRoot = cmp.Or(context.RunAsNonRoot, new(true))
+	context.SeccompProfile = cmp.Or(context.SeccompProfile, &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault})
+	return context
+}
+
+func (c Cluster) containerSecurityContext() *corev1.SecurityContext {
+	context := cmp.Or(c.Spec.PodTemplate.ContainerSecurityContext.DeepCopy(), &corev1.SecurityContext{})
+	context.ReadOnlyRootFilesystem = cmp.Or(context.ReadOnlyRootFilesystem, new(true))
+	context.AllowPrivilegeEscalation = cmp.Or(context.AllowPrivilegeEscalation, new(false))
+	context.Capabilities = cmp.Or(context.Capabilities, &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}})
+	return context
+}
+
+func resources(cpu, memory, cpuLimit, memoryLimit string) corev1.ResourceRequirements {
+	list := func(cpu, memory string) corev1.ResourceList {
+		return corev1.ResourceList{corev1.ResourceCPU: resource.MustParse(cpu), corev1.ResourceMemory: resource.MustParse(memory)}
 	}
+	return corev1.ResourceRequirements{Requests: list(cpu, memory), Limits: list(cpuLimit, memoryLimit)}
+}
+
+// PodOf returns a pod from this template, for a dry run.
+func PodOf(namespace, name string, template corev1.PodTemplateSpec) *corev1.Pod {
+	pod := &corev1.Pod{ObjectMeta: template.ObjectMeta, Spec: *template.Spec.DeepCopy()}
+	pod.Namespace, pod.Name = namespace, name
+	return pod
+}
+
+func claimSource(claim string) corev1.VolumeSource {
+	return corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: claim}}
 }
 
 // flag adds an argument, unless the value is zero.
 func (p *pod) flag(name string, value any) {
-	if !reflect.ValueOf(value).IsZero() {
+	if value == true {
+		p.main.Args = append(p.main.Args, "--"+name)
+	} else if !reflect.ValueOf(value).IsZero() {
 		p.main.Args = append(p.main.Args, fmt.Sprintf("--%s=%v", name, value))
 	}
 }
@@ -82,7 +107,7 @@ func (p *pod) mount(name, path string, source corev1.VolumeSource) string {
 }
 
 func (p *pod) mountClaim(name, claim string, readOnly bool) string {
-	path := p.mount(name, "/"+name, corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: claim}})
+	path := p.mount(name, "/"+name, claimSource(claim))
 	// A volume that is attached read-only could not replay its journal.
 	p.main.VolumeMounts[len(p.main.VolumeMounts)-1].ReadOnly = readOnly
 	return path

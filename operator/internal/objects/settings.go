@@ -2,7 +2,6 @@ package objects
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -22,12 +21,12 @@ type Settings = map[string]any
 // Settings returns the members' configuration, without the list of members.
 func (c Cluster) Settings() Settings {
 	apis := Settings{
-		"0": Settings{"plugin": "api-http", "listen": fmt.Sprint("0.0.0.0:", HTTPPort)},
-		"1": Settings{"plugin": "api-grpc", "name": "grpc", "listen": fmt.Sprint("0.0.0.0:", EtcdPort)},
+		"0": Settings{"plugin": "api-http", "listen": c.listenAddress(HTTPPort)},
+		"1": Settings{"plugin": "api-grpc", "name": "grpc", "listen": c.listenAddress(EtcdPort)},
 	}
 	settings := Settings{
 		"cluster_name": c.Name,
-		"bind_address": fmt.Sprint("0.0.0.0:", RaftPort),
+		"bind_address": c.listenAddress(RaftPort),
 		"apis":         apis,
 		"transport":    Settings{"plugin": "transport-thrift"},
 		"auth":         Settings{"required": true},
@@ -37,14 +36,27 @@ func (c Cluster) Settings() Settings {
 			"peer_names": []string{c.Host("*")}, "client_names": []string{"spiffe://" + c.Name + userPath + "*"},
 		},
 	}
-	for _, key := range slices.Sorted(maps.Keys(c.Spec.Config)) {
-		set(settings, key, c.Spec.Config[key])
+	config := c.config()
+	for _, key := range slices.Sorted(maps.Keys(config)) {
+		set(settings, key, config[key])
 	}
 	settings["apis"] = []any{apis["0"]}
 	if c.Spec.EtcdAPI {
 		settings["apis"] = []any{apis["0"], apis["1"]}
 	}
 	return settings
+}
+
+// config is spec.config, with the settings that other fields imply.
+func (c Cluster) config() map[string]string {
+	config := c.Spec.Config
+	if c.Spec.Monitoring != nil {
+		config = labels.Merge(labels.Set{"auth.open_metrics": "true"}, config)
+	}
+	if c.usesIPv6() {
+		config = labels.Merge(config, labels.Set{"bind_address": c.listenAddress(RaftPort)})
+	}
+	return config
 }
 
 // set works like the server's --set: a value that is not JSON is a string.
@@ -92,12 +104,12 @@ func (c Cluster) WithMembers(file string, id Identity, voters int32) string {
 
 // SettingsHash identifies all that the check of the settings depends on.
 func (c Cluster) SettingsHash() string {
-	return Hash(c.Spec.Image, c.Spec.Config, c.Spec.EtcdAPI, c.Spec.Encryption)
+	return Hash(c.Spec.Image, c.config(), c.Spec.EtcdAPI, c.Spec.Encryption)
 }
 
 // Version identifies all that a pod must restart for. It depends only on what users have set, so a new operator restarts nothing.
 func (c Cluster) Version(id Identity) string {
-	config := labels.Merge(c.Spec.Config, nil)
+	config := labels.Merge(c.config(), nil)
 	maps.DeleteFunc(config, func(key, _ string) bool { return key == "log_level" || strings.HasPrefix(key, "history.") })
 	return Hash(c.Spec.Image, config, c.Spec.EtcdAPI, c.Spec.Encryption, c.Spec.PodTemplate, id.Volumes, id.Founders, c.restoreKey(id))
 }

@@ -90,7 +90,7 @@ func (p *planner) publishToClients(issued *Issued) bool {
 				"IssuingCertificates", "giving the user %s the current certificates", holder)
 		}
 	}
-	bundle := &corev1.ConfigMap{ObjectMeta: p.Owned(p.KvstoreCluster, p.Name+"-ca"), Data: map[string]string{objects.CAKey: string(cas)}}
+	bundle := &corev1.ConfigMap{ObjectMeta: p.Owned(p.KvstoreCluster, p.BundleName()), Data: map[string]string{objects.CAKey: string(cas)}}
 	p.ensure(p.ConfigMaps[bundle.Name], bundle)
 	return true
 }

@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"kvstore/operator/internal/kvstore"
 	"kvstore/operator/internal/objects"
 )
 
@@ -15,8 +16,10 @@ func (p *planner) saveIdentity(id objects.Identity, reason, format string, args 
 }
 
 // unusedVolumes returns a number above that of every existing set of claims.
-func (p *planner) unusedVolumes() (next int) {
-	for name := range p.Claims {
+func (p *planner) unusedVolumes() int { return volumesAbove(p.Claims) }
+
+func volumesAbove(claims map[string]*corev1.PersistentVolumeClaim) (next int) {
+	for name := range claims {
 		volumes, _ := objects.SplitClaimName(name)
 		next = max(next, volumes+1)
 	}
@@ -80,12 +83,34 @@ func (p *planner) ensureIdentity() bool {
 	case found.ClusterID != "":
 		return p.saveIdentity(found, "Continuing", "continuing with the existing cluster %s", found.ClusterID)
 	case !hasData && set == nil:
-		id := objects.Identity{Volumes: p.unusedVolumes(), Founders: p.Spec.Members, Origin: p.firstOrigin()}
+		id := objects.Identity{Volumes: p.unusedVolumes(), Founders: p.Spec.Members, Origin: p.firstOrigin(), IsSpread: p.SpreadsVoters()}
 		return p.saveIdentity(id, "Creating", "creating a cluster, because no volume of an earlier one exists")
 	default:
 		return p.need("ForeignCluster", "the claims with this name may have the data of another installation: choose another name, "+
 			"or install their chart again to adopt it")
 	}
+}
+
+// checkDomain keeps a new cluster from getting names that do not resolve. An existing one continues with those that it has.
+func (p *planner) checkDomain() bool {
+	return p.DomainProblem == "" || p.need("WrongClusterDomain", "%s", p.DomainProblem) || p.ConfigMaps[p.IdentityName()] != nil
+}
+
+// noteSpread records that each voter has its own host, so that this can be required from now on.
+func (p *planner) noteSpread() bool {
+	id := p.id
+	isUnplaced := func(m *member) bool {
+		return m.role == objects.Voter && (m.wanted || m.expected) && (!m.runs() || m.pod.Spec.NodeName == "")
+	}
+	if id.IsSpread && !p.SpreadsVoters() {
+		id.IsSpread = false
+		return p.saveIdentity(id, "Configuring", "noting that voters may share a host")
+	}
+	if id.IsSpread || id.ClusterID == "" || !p.SpreadsVoters() || p.first(isUnplaced) != nil || p.sharedHost() != "" {
+		return true
+	}
+	id.IsSpread = true
+	return p.saveIdentity(id, "Configuring", "noting that each voter has its own host")
 }
 
 // closeWhileCreating keeps clients away while a loss of the volumes would yield another cluster.
@@ -95,7 +120,9 @@ func (p *planner) closeWhileCreating() bool {
 
 func (p *planner) checkOneCluster() bool {
 	id := cmp.Or(p.id.ClusterID, p.Nodes[p.Leader].ClusterID)
-	m := p.first(func(m *member) bool { return id != "" && m.node.ClusterID != "" && m.node.ClusterID != id })
+	m := p.first(func(m *member) bool {
+		return id != "" && m.node.ClusterID != "" && m.node.ClusterID != id && !p.isGivenUp(m)
+	})
 	return m == nil || p.need("ForeignCluster", "%s has the data of cluster %s, not %s: check which volume the claim %s has",
 		m.name, m.node.ClusterID, id, p.id.ClaimName(m.name))
 }
@@ -103,10 +130,13 @@ func (p *planner) checkOneCluster() bool {
 // awaitCluster records the id as soon as the members have one.
 func (p *planner) awaitCluster() {
 	id := p.id
+	unrestored := slices.IndexFunc(p.Keyspaces, func(keyspace kvstore.Keyspace) bool { return keyspace.Status != "ok" })
 	switch {
 	case p.Leader != "" && id.Origin != nil && p.leaderStatus().Revision < id.Origin.RevisionGap:
 		p.need("RestoreFailed", "the members have created an empty cluster, because the claim %s lost the restored data",
 			id.ClaimName(p.PodName(objects.Voter, 0)))
+	case id.Origin != nil && unrestored >= 0: // the first member must keep the backup's key until then
+		p.wait("Restoring", "waiting for the keyspace %s%s", p.Keyspaces[unrestored].Name, p.Keyspaces[unrestored].Problem())
 	case p.Leader != "":
 		id.ClusterID, id.Previous = p.Nodes[p.Leader].ClusterID, nil
 		p.saveIdentity(id, "Created", "the cluster has the id %s", id.ClusterID)

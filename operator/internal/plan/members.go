@@ -131,7 +131,7 @@ func (m *member) problem() string {
 	case m.claim != nil && m.claim.DeletionTimestamp != nil && m.runs():
 		return "its claim is being deleted"
 	case m.claim != nil && m.claim.Status.Phase == corev1.ClaimPending && strings.Contains(objects.PodProblem(m.pod), "unbound"):
-		return fmt.Sprintf("its claim %s gets no volume of the storage class %q; if that is wrong, correct the spec, and delete the claim and the pod",
+		return fmt.Sprintf("its claim %s gets no volume of the storage class %q; if its class or size is wrong, correct spec.storage",
 			m.claim.Name, ptr.Deref(m.claim.Spec.StorageClassName, ""))
 	case m.node.IsEmpty() && m.runs():
 		return "its volume is empty, and it has not joined yet"
@@ -156,6 +156,21 @@ func (p *planner) weakness(ignores func(*member) bool) string {
 		if listed.Role == "voter" && !listed.Healthy && p.first(func(m *member) bool { return m.name == listed.Name && ignores(m) }) == nil {
 			return listed.Name + " does not respond to the leader"
 		}
+	}
+	return ""
+}
+
+// sharedHost names two voters on one host, or returns "".
+func (p *planner) sharedHost() string {
+	voters := map[string]string{}
+	for _, m := range p.members {
+		if m.role != objects.Voter || !m.runs() || m.pod.Spec.NodeName == "" {
+			continue
+		}
+		if other := voters[m.pod.Spec.NodeName]; other != "" {
+			return other + " and " + m.name + " share the host " + m.pod.Spec.NodeName
+		}
+		voters[m.pod.Spec.NodeName] = m.name
 	}
 	return ""
 }

@@ -18,7 +18,7 @@ func (p *planner) join() {
 	for _, m := range p.members {
 		switch {
 		case !m.wanted || !m.expected || m.mark(discardAnnotation) != "":
-		case m.listed == nil && (m.node.Removed || m.isDamaged()):
+		case (m.listed == nil || m.listed.Role == "pending") && (m.node.Removed || m.isDamaged() || p.isGivenUp(m)):
 			p.need("LeftoverVolume", "%s cannot join, because it has the data of a removed member: delete the claim %s, and then the pod",
 				m.name, p.id.ClaimName(m.name))
 		case m.listed == nil && m.node.IsEmpty() && m.runs() && joining == nil:
@@ -33,8 +33,9 @@ func (p *planner) join() {
 }
 
 func (p *planner) rebuildReplicas(m *member) {
+	isLost := func(replica kvstore.Replica) bool { return replica.Node == m.name && replica.State == "lost" }
 	for _, keyspace := range p.Keyspaces {
-		if keyspace.Status != "unavailable" && slices.Contains(keyspace.Replicas, kvstore.Replica{Node: m.name, State: "lost"}) {
+		if keyspace.Status != "unavailable" && slices.ContainsFunc(keyspace.Replicas, isLost) {
 			p.call(http.MethodPost, "/cluster/move", map[string]any{"name": keyspace.Name, "from": m.name, "to": m.name},
 				"Replacing", "copying the keyspace %s to %s, which has lost its replica", keyspace.Name, m.name)
 		}
@@ -90,8 +91,12 @@ func (p *planner) replace() {
 			p.wait("Replacing", "%s is replaced after %s has joined", m.name, busy.name)
 		case m.listed.Healthy && p.weakness(m.is) != "":
 			p.wait("Replacing", "%s is replaced when the others are current; %s", m.name, p.weakness(m.is))
+		case why == "" && p.leaderStatus().FeatureLevel >= kvstore.RebuildLevel:
+			p.call(http.MethodPost, "/cluster/rebuild", map[string]any{"node_id": m.name},
+				"Replacing", "rebuilding the member %s (%s), because its volume is empty", m.name, m.listed.ID)
 		case why == "":
 			p.remove(m, "Replacing", "its volume is empty")
+		case !p.admitsReplacement(m):
 		case p.markDiscard(m, "Replacing", why):
 			p.remove(m, "Replacing", why)
 		}
@@ -123,11 +128,12 @@ func (p *planner) scale(role objects.Role) {
 	case count > p.wanted(role):
 		p.scaleDown(role, count)
 	case count < p.wanted(role):
+		name := p.PodName(role, count)
 		// join and discardClaims report what this waits for.
 		if p.first(func(m *member) bool {
 			return m.role == role && (m.expected && !m.hasJoined() || m.ordinal == count && m.mark(discardAnnotation) != "")
-		}) == nil {
-			p.setReplicas(role, count+1, "ScalingUp", "starting %s, because the spec asks for %d", p.PodName(role, count), p.wanted(role))
+		}) == nil && p.admits(p.partsOf(role, p.id, name), nil, "%s is not started", name) {
+			p.setReplicas(role, count+1, "ScalingUp", "starting %s, because the spec asks for %d", name, p.wanted(role))
 		}
 	}
 }

@@ -1,4 +1,4 @@
-// Package plan decides what happens next to a cluster. It does no I/O, and remembers nothing between calls.
+// Package plan decides what happens next to a cluster. It remembers nothing between calls, and its only I/O is State.DryRun.
 package plan
 
 import (
@@ -22,18 +22,22 @@ import (
 // State is all that is known about a cluster. The maps are by name.
 type State struct {
 	objects.Cluster
-	Now time.Time
+	Now    time.Time
+	DryRun DryRun
 
-	Sets         map[string]*appsv1.StatefulSet
-	Pods         map[string]*corev1.Pod
-	Claims       map[string]*corev1.PersistentVolumeClaim // only of members
-	ConfigMaps   map[string]*corev1.ConfigMap
-	Secrets      map[string]*corev1.Secret
-	Services     map[string]*corev1.Service
-	Budgets      map[string]*policyv1.PodDisruptionBudget
-	Jobs         map[string]*batchv1.Job
-	Certificates map[string]*unstructured.Unstructured
-	Restores     map[string]*api.KvstoreRestore
+	Sets          map[string]*appsv1.StatefulSet
+	Pods          map[string]*corev1.Pod
+	Claims        map[string]*corev1.PersistentVolumeClaim // only of members
+	ForeignClaims map[string]*corev1.PersistentVolumeClaim // with the name of a member's, but without the labels
+	Agents        map[string]*appsv1.Deployment
+	ConfigMaps    map[string]*corev1.ConfigMap
+	Secrets       map[string]*corev1.Secret
+	Services      map[string]*corev1.Service
+	Budgets       map[string]*policyv1.PodDisruptionBudget
+	Jobs          map[string]*batchv1.Job
+	Certificates  map[string]*unstructured.Unstructured
+	Extras        map[string]*unstructured.Unstructured // by kind
+	Restores      map[string]*api.KvstoreRestore
 	// The resource is being deleted only because its definition is.
 	DefinitionDeleted bool
 
@@ -55,7 +59,8 @@ const (
 	Delete
 	Orphan // delete, but keep the dependents
 	Evict
-	Call // send the request to the leader
+	Patch // only the finalizers and the managers of the fields
+	Call  // send the request to the leader
 )
 
 // Note is the content of an event or a condition.
@@ -69,6 +74,7 @@ type Action struct {
 	Verb    Verb
 	Object  client.Object
 	Request kvstore.Request
+	Node    string // that gets the request instead of the leader
 	// If set, a refusal needs a person, for this reason.
 	RefusalReason string
 }
@@ -101,23 +107,28 @@ func Next(state *State) Plan {
 	p.describe()
 	p.id = id
 	switch {
+	case p.DeletionTimestamp != nil:
+		p.finalize(damage == nil)
 	case damage != nil:
 		p.plan.Status.ClusterID = p.Status.ClusterID
 		p.need("IdentityDamaged", "%v; delete it to rebuild it from the claims", damage)
 	case p.Spec.Paused:
-		p.wait("Paused", "spec.paused stops all actions")
-	case p.DeletionTimestamp != nil:
-		p.finalize()
+		p.wait(Paused, "spec.paused stops all actions")
 	case p.prepare():
 		p.maintain()
+	}
+	// These come last, so that a failing webhook of theirs holds up nothing.
+	if p.DeletionTimestamp == nil && !p.Spec.Paused && p.ConfigMaps[p.IdentityName()] != nil {
+		p.ensureExtras()
 	}
 	return p.plan
 }
 
 // prepare takes the steps that lead to running members. Each returns true if the next may follow.
 func (p *planner) prepare() bool {
-	return p.setFinalizer(p.Spec.DeletionPolicy == "Delete") && p.ensureIdentity() && p.takeOver() && p.ensureCertificates() &&
-		p.followRestoreFrom() && p.followRestores() && p.deleteOldJobs() &&
+	return p.releaseSpec() && p.setFinalizer(p.Spec.DeletionPolicy == "Delete") && p.checkDomain() && p.adoptClaims() && p.ensureIdentity() &&
+		p.takeOver() && p.ensureCertificates() && p.endJobs() && (!p.Spec.Stopped || p.stop()) &&
+		p.followRestoreFrom() && p.followRecovery() && p.followRestores() && p.noteSpread() && p.deleteOldJobs() && p.retryClaims() &&
 		(!p.isStagingBackup() || p.stageOrigin()) && // an unusable backup must not stop the old cluster
 		p.stopReplacedCluster() && p.closeWhileCreating() && p.ensureSettings() && p.stageOrigin() && p.ensureSets() && p.checkOneCluster()
 }
@@ -134,6 +145,7 @@ func (p *planner) maintain() {
 	if p.Leader != "" {
 		p.discardClaims()
 		p.join()
+		p.recoverKeyspaces()
 		p.replace()
 	}
 	p.rollOut()
@@ -180,8 +192,8 @@ func (p *planner) overwrite(existing, desired client.Object, reason, format stri
 
 // ensure returns true if existing is up to date.
 func (p *planner) ensure(existing, desired client.Object) bool {
-	return !objects.Replace(existing, desired) ||
-		p.do(Save, desired, "Configuring", "saving the %s %s, because it is missing or outdated", objects.Kind(desired), desired.GetName())
+	return !objects.Replace(existing, desired) && !p.DryRun.Differs(existing, desired) ||
+		p.do(Save, desired, "Configuring", "saving the %s %s, because it is missing, outdated or was changed", objects.Kind(desired), desired.GetName())
 }
 
 // sorted makes plans repeatable.

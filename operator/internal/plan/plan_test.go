@@ -2,6 +2,7 @@
 package plan
 
 import (
+	"errors"
 	"regexp"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	api "kvstore/operator/api/v1alpha1"
@@ -193,4 +195,61 @@ func TestUnseenVolumesAreNotCalledEmpty(t *testing.T) {
 	if need := Next(&w.State).Needs[0]; need.Reason != QuorumLost || strings.Contains(need.Message, "empty") {
 		t.Fatal(need)
 	}
+}
+
+func TestRefusedTemplateReachesNoStatefulSet(t *testing.T) {
+	w := newWorld(t, 3)
+	w.Spec.PodTemplate.PriorityClassName, w.Spec.Storage.Size = "hihg", new(resource.MustParse("20Gi"))
+	w.DryRun = server{errors.New("the pod")}
+	expect(t, w.settle(t), "^Refused: the members keep their pods")
+}
+
+func TestSharedHostsAreNeverForbidden(t *testing.T) {
+	w := newWorld(t, 3)
+	for _, affinity := range []*corev1.Affinity{{}, {NodeAffinity: &corev1.NodeAffinity{}}} {
+		w.Spec.PodTemplate.Affinity = affinity
+		w.settle(t)
+	}
+	if rules := w.Sets["kv"].Spec.Template.Spec.Affinity.PodAntiAffinity; rules.RequiredDuringSchedulingIgnoredDuringExecution != nil {
+		t.Fatal(rules)
+	}
+}
+
+func TestNoPodStartsOnAForeignClaim(t *testing.T) {
+	w := newWorld(t, 3)
+	w.Sets, w.Pods, w.Nodes, w.Leader, w.Claims = nil, nil, nil, "", nil
+	store(&w.ForeignClaims, &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Name: "data-kv-1"}})
+	if expect(t, w.settle(t), "^ForeignCluster.*data-kv-1"); w.Sets["kv"] != nil {
+		t.Fatal("the StatefulSet exists")
+	}
+}
+
+func TestCorrectedDomainReachesThePods(t *testing.T) {
+	w := newWorld(t, 1)
+	w.Domain = "corrected"
+	w.Sets["kv"].Spec.Template = w.MemberTemplate(objects.Voter, w.identity()) // as DryRun.Differs would cause
+	expect(t, w.settle(t), "restarting kv-0")
+}
+
+func TestStatefulSetStaysIfItCouldNotReturn(t *testing.T) {
+	w := newWorld(t, 3)
+	w.Spec.Storage.Size, w.DryRun = new(resource.MustParse("20Gi")), server{errors.New("the pod")}
+	expect(t, w.settle(t), "^Refused")
+}
+
+func TestRecoveryFencesOnlyWhileItIsPossible(t *testing.T) {
+	w := newWorld(t, 3)
+	w.stop("kv-1")
+	w.stop("kv-2")
+	w.change("kv-0", func(node *kvstore.Node) { node.Synced = false })
+	w.Leader, w.Pods["kv-0"].Status.Conditions[0].Status = "", corev1.ConditionFalse
+	w.Status, w.Now = Next(&w.State).Status, w.Now.Add(time.Hour)
+	w.confirm(clusterID, api.RestoreSource{Survivors: true, InPlace: true})
+	w.Restores["restore"].Status.Lost = []string{"kv-1", "kv-2"}
+	expect(t, w.settle(t), "delete 1 of the claims data-kv-1, data-kv-2")
+	survivor := w.Nodes["kv-0"]
+	w.stop("kv-0")
+	expect(t, w.settle(t), "^QuorumLost")
+	w.Nodes["kv-0"], w.Claims["data-kv-2"].CreationTimestamp = survivor, metav1.NewTime(w.Now)
+	expect(t, w.settle(t), "asking kv-0 to continue")
 }

@@ -3,6 +3,7 @@
 package plan
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -69,6 +70,7 @@ func (w *world) disturb(random *rand.Rand) {
 	for _, event := range []func(){
 		func() { w.Leader = "" },
 		func() { w.Claims = nil },
+		func() { w.DryRun = server{errors.New("everything")} },
 		func() { delete(w.Sets, "kv") },
 		func() { delete(w.ConfigMaps, "kv") },
 		func() { delete(w.ConfigMaps, "kv-identity") },
@@ -114,7 +116,7 @@ func (w *world) judge(action Action) (string, bool) {
 		}
 	case *corev1.Pod:
 		if voters, working := w.others(object.Name); action.Verb == Evict {
-			return "an eviction needs all other voters", w.Leader != "" && working >= voters-1
+			return "an eviction needs all other voters, and a next pod", w.Leader != "" && w.DryRun == server{} && working >= voters-1
 		}
 		return "only a pod that does not work is deleted", !w.Nodes[object.Name].Synced
 	case *appsv1.StatefulSet:

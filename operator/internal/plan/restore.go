@@ -5,6 +5,7 @@ import (
 	"reflect"
 
 	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	api "kvstore/operator/api/v1alpha1"
 	"kvstore/operator/internal/objects"
@@ -43,6 +44,15 @@ func (p *planner) followRestoreFrom() bool {
 	return p.saveIdentity(id, "Creating", "starting again, because spec.restoreFrom has changed or its copy is lost")
 }
 
+// ignoresRestoreFrom reports whether the cluster's data does not come from spec.restoreFrom or from a later restore.
+func (p *planner) ignoresRestoreFrom() bool {
+	origin := ptr.Deref(p.id.Origin, objects.Origin{})
+	if p.Spec.RestoreFrom == nil || p.id.ClusterID == "" || reflect.DeepEqual(origin.Backup, p.Spec.RestoreFrom) {
+		return false
+	}
+	return origin.Restore == p.UID || p.first(func(m *member) bool { return m.claim != nil && m.claim.CreationTimestamp.Before(&p.CreationTimestamp) }) != nil
+}
+
 // followRestores begins a confirmed restore. The previous cluster returns if that fails, or is withdrawn before a new member can start.
 func (p *planner) followRestores() bool {
 	set := p.Sets[p.Name]
@@ -63,6 +73,9 @@ func (p *planner) followRestores() bool {
 
 // beginRestore returns true if the restore cannot begin yet.
 func (p *planner) beginRestore(restore *api.KvstoreRestore) bool {
+	if restore.Spec.From.InPlace {
+		return p.beginRecovery(restore)
+	}
 	origin := &objects.Origin{Restore: restore.UID, Backup: restore.Spec.From.Backup.DeepCopy()}
 	revision, obstacle := restore.Status.BackupRevision, ""
 	switch survivors := p.plan.Status.Survivors; {
@@ -85,8 +98,16 @@ func (p *planner) beginRestore(restore *api.KvstoreRestore) bool {
 	}
 	origin.RevisionGap = revisionGap + max(0, p.plan.Status.Revision-revision)
 	next := objects.Identity{
-		Volumes: max(p.unusedVolumes(), p.id.Volumes+1), Founders: p.Spec.Members,
+		Volumes: max(p.unusedVolumes(), volumesAbove(p.ForeignClaims), p.id.Volumes+1), Founders: p.Spec.Members, IsSpread: p.id.IsSpread,
 		Origin: origin, Previous: new(p.id), Replaces: p.id.ClusterID,
+	}
+	var stoppedFirst []client.Object
+	if origin.Backup == nil {
+		stoppedFirst = p.memberPods()
+	}
+	step := "the restore " + restore.Name + " does not begin"
+	if !p.admitsFounders(next, step) || !p.admits([]client.Object{objects.JobPod(p.RestoreJob(next))}, stoppedFirst, "%s", step) {
+		return true
 	}
 	return p.retireClaims() && p.saveIdentity(next, "Restoring", "replacing cluster %s, as the restore %s confirms", p.id.ClusterID, restore.Name)
 }
@@ -102,7 +123,8 @@ func (p *planner) stopReplacedCluster() bool {
 	}
 	for _, set := range sorted(p.Sets) {
 		if volumesOf(set) != p.id.Volumes {
-			return p.do(Delete, set, "Restoring", "stopping the pods of %s, because the cluster gets other volumes; theirs stay", set.Name)
+			return (p.id.Previous == nil || !p.id.IsCreating() || p.admitsFounders(p.id, "the previous cluster is not stopped")) &&
+				p.do(Delete, set, "Restoring", "stopping the pods of %s, because the cluster gets other volumes; theirs stay", set.Name)
 		}
 	}
 	m := p.first(func(m *member) bool { return m.pod != nil && !m.uses(p.id) })
@@ -124,22 +146,25 @@ func (p *planner) stageOrigin() bool {
 	id, job, claim := p.id, p.RestoreJob(p.id), p.id.ClaimName(p.PodName(objects.Voter, 0))
 	switch outcome := p.outcomeOf(job); {
 	case p.Claims[claim] == nil:
-		return p.do(Save, p.Claim(objects.Voter, claim), "Restoring", "creating the claim %s for the restored data", claim)
+		return p.admitsFounders(id, "the data is not restored") && p.do(Save, p.Claim(objects.Voter, claim), "Restoring", "creating the claim %s for the restored data", claim)
 	case p.Jobs[job.Name] == nil:
 		for _, pod := range sorted(p.Pods) {
 			if pod.Labels[objects.ComponentLabel] == "restore" {
 				return p.wait("Restoring", "waiting until the pod %s of an earlier attempt is gone", pod.Name)
 			}
 		}
-		return p.do(Save, job, "Restoring", "restoring the data of %s into the claim %s", cmp.Or(id.Origin.Survivor, "the backup"), claim)
+		return p.admitsJob(job, "the data is not restored") && p.do(Save, job, "Restoring", "restoring the data of %s into the claim %s", cmp.Or(id.Origin.Survivor, "the backup"), claim)
 	case outcome.Failed:
 		p.plan.Needs = nil // the restore's controller reads only the first
+		if id.Origin.Backup != nil && !id.Origin.Backup.AllKeyspaces && id.Origin.Backup.ClusterID == "" {
+			outcome.Message += ". A backup of all keyspaces needs restoreFrom.allKeyspaces"
+		}
 		return p.need("RestoreFailed", "the Job %s: %s", job.Name, outcome.Message)
 	case outcome.Succeeded:
 		id.Origin = new(*id.Origin)
 		id.Origin.Staged = true
 		return p.saveIdentity(id, "Restoring", "starting the members, because the claim %s has the data", claim)
 	default:
-		return p.wait("Restoring", "waiting for the Job %s: %s", job.Name, outcome.Message)
+		return p.admitsJob(job, "the data is not restored") && p.wait("Restoring", "waiting for the Job %s: %s", job.Name, outcome.Message)
 	}
 }

@@ -5,15 +5,22 @@ import (
 	"net/http"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kvstore/operator/internal/objects"
 )
 
-// isOutdated reports whether a restart would give the pod another version.
+// isOutdated reports whether a restart would give the pod another version or address, or was requested.
 func (p *planner) isOutdated(m *member) bool {
 	set := p.Sets[p.SetName(m.role)]
-	return set != nil && m.pod != nil && objects.FileOf(m.pod.ObjectMeta) != objects.FileOf(set.Spec.Template.ObjectMeta)
+	if set == nil || m.pod == nil {
+		return false
+	}
+	template := set.Spec.Template
+	restart := template.Annotations[objects.RestartAnnotation]
+	return objects.FileOf(m.pod.ObjectMeta) != objects.FileOf(template.ObjectMeta) || p.DomainOf(m.pod.Spec) != p.DomainOf(template.Spec) ||
+		restart != "" && restart != m.pod.Annotations[objects.RestartAnnotation]
 }
 
 // isProven reports whether a current member runs the version of this pod or template.
@@ -36,6 +43,10 @@ func (p *planner) rollOut() {
 	}
 	if len(outdated) == 0 || p.first((*member).holdsDeletedClaim) != nil {
 		return
+	}
+	// A pod without a host goes first, or it would take the host that another one leaves, and to which that one's volume is tied.
+	if at := slices.IndexFunc(outdated, func(m *member) bool { return m.pod.Status.Phase == corev1.PodPending && m.pod.Spec.NodeName == "" }); at > 0 {
+		outdated[0], outdated[at] = outdated[at], outdated[0]
 	}
 	// The new version may be what keeps this member down.
 	suspect := p.first(func(m *member) bool { return m.expected && m.wanted && !p.isOutdated(m) && !m.isCurrent() })
@@ -69,9 +80,10 @@ func (p *planner) restart(m *member) {
 	switch {
 	case obstacle != "":
 		p.wait("Updating", "%s restarts when the others are current; %s", m.name, obstacle)
+	case !p.admitsRestart(m):
 	case m.name == p.Leader && p.moveLeadership("must restart", func(to *member) bool { return !p.isOutdated(to) }):
 	default:
-		p.do(Evict, m.pod, "Updating", "restarting %s, because its image or settings are outdated", m.name)
+		p.do(Evict, m.pod, "Updating", "restarting %s, because its pod is outdated", m.name)
 	}
 }
 

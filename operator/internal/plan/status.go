@@ -9,6 +9,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -19,6 +20,9 @@ import (
 // QuorumLost is a reason of the conditions Available and ActionNeeded.
 const QuorumLost = "QuorumLost"
 
+// Paused is the reason of Progressing under spec.paused.
+const Paused = "Paused"
+
 // A shorter time without a leader may be an election or a restart.
 const outagePatience = 30 * time.Second
 
@@ -26,7 +30,8 @@ const outagePatience = 30 * time.Second
 func (p *planner) hasLostQuorum() bool {
 	was := p.Status.Get(api.Available)
 	serving := p.first(func(m *member) bool { return m.node.Synced || m.isReady() })
-	return p.id.ClusterID != "" && serving == nil && was.Status == metav1.ConditionFalse && p.Now.Sub(was.LastTransitionTime.Time) >= outagePatience
+	return p.id.ClusterID != "" && serving == nil && was.Status == metav1.ConditionFalse && was.Reason != Stopped && !p.Spec.Stopped &&
+		p.Now.Sub(was.LastTransitionTime.Time) >= outagePatience
 }
 
 // describe fills the status with what was observed.
@@ -34,8 +39,22 @@ func (p *planner) describe() {
 	status := &p.plan.Status
 	status.ObservedGeneration, status.Leader = p.Generation, p.Leader
 	status.ClusterID = cmp.Or(p.id.ClusterID, status.ClusterID)
-	problems := p.describeMembers()
+	status.VolumeSize, status.Selector = p.volumeSize(), metav1.FormatLabelSelector(p.SelectorOf(objects.Voter))
+	if p.Status.Get(api.Available).Reason == Stopped && !p.Spec.Stopped {
+		meta.RemoveStatusCondition(&status.Conditions, api.Available) // an outage is measured from the start
+		meta.RemoveStatusCondition(&status.Conditions, api.Redundant)
+	}
+	p.describeAvailability(p.describeMembers())
+	p.describeRedundancy()
+	p.describeNeeds()
+}
+
+func (p *planner) describeAvailability(problems string) {
+	status := &p.plan.Status
+	isRefused := !p.Spec.Stopped && p.explainMissingPods()
 	switch {
+	case p.Spec.Stopped && p.Leader == "":
+		status.Set(api.Available, false, Stopped, "spec.stopped is set")
 	case p.id.ClusterID == "":
 		status.Set(api.Available, false, "Creating", "the cluster does not exist yet")
 	case p.Leader != "" && !maps.Equal(ptr.Deref(p.Services[p.Name], corev1.Service{}).Spec.Selector, p.Selector("server")):
@@ -46,6 +65,8 @@ func (p *planner) describe() {
 			status.Keyspaces = append(status.Keyspaces, keyspace.Name)
 		}
 		status.Set(api.Available, true, "Serving", "a linearizable read succeeds")
+	case p.hasLostQuorum() && isRefused:
+		status.Set(api.Available, false, QuorumLost, problems)
 	case p.hasLostQuorum():
 		status.Set(api.Available, false, QuorumLost, problems)
 		if p.first(func(m *member) bool { return (m.expected || m.wanted || m.claim != nil) && !m.node.IsEmpty() }) == nil {
@@ -55,16 +76,33 @@ func (p *planner) describe() {
 	default:
 		status.Set(api.Available, false, "NoLeader", "the operator reaches no leader. "+problems)
 	}
+}
+
+func (p *planner) describeRedundancy() {
+	status := &p.plan.Status
 	weakness := p.weakness(func(*member) bool { return false })
 	for _, keyspace := range p.Keyspaces {
 		if keyspace.Status != "ok" {
 			weakness = cmp.Or(weakness, "the keyspace "+keyspace.Name+" is "+keyspace.Status)
 		}
 	}
-	if weakness == "" {
-		status.Set(api.Redundant, true, "Current", "all voters have all writes")
-	} else {
+	switch shared := p.sharedHost(); {
+	case status.Get(api.Available).Reason == Stopped:
+		status.Set(api.Redundant, false, Stopped, "spec.stopped is set")
+	case weakness != "":
 		status.Set(api.Redundant, false, "Degraded", weakness)
+	case shared != "" && p.SpreadsVoters():
+		status.Set(api.Redundant, false, "SharedHost", shared+": delete the pod of one, or replace its volume if that is tied to the host")
+	default:
+		status.Set(api.Redundant, true, "Current", "all voters have all writes")
+	}
+}
+
+func (p *planner) describeNeeds() {
+	status := &p.plan.Status
+	if p.ignoresRestoreFrom() {
+		p.need("RestoreIgnored", "spec.restoreFrom has no effect, because cluster %s already had its volumes: "+
+			"to replace their data, create a KvstoreRestore; to keep it, remove the field", p.id.ClusterID)
 	}
 	for _, m := range p.members {
 		if m.holdsDeletedClaim() {
@@ -87,7 +125,7 @@ func (p *planner) describe() {
 
 func (p *planner) describeMembers() string {
 	status := &p.plan.Status
-	status.Members, status.Survivors = nil, nil
+	status.Members, status.Survivors, status.Replicas = nil, nil, 0
 	var problems []string
 	current := 0
 	for _, m := range p.members {
@@ -101,6 +139,9 @@ func (p *planner) describeMembers() string {
 		}
 		if m.pod != nil {
 			one.Image = m.pod.Spec.Containers[0].Image
+			if m.role == objects.Voter {
+				status.Replicas++
+			}
 		}
 		status.Members = append(status.Members, one)
 		if m.isCurrent() {
@@ -130,7 +171,7 @@ func (p *Plan) Conclude() api.ClusterStatus {
 	if !status.Is(api.Available) {
 		status.State = status.Get(api.Available).Reason
 	} else if !status.Is(api.Redundant) {
-		status.State = "Degraded"
+		status.State = status.Get(api.Redundant).Reason
 	}
 	set := func(condition string, notes []Note, otherwise Note) {
 		first := append(notes, otherwise)[0]
@@ -147,5 +188,9 @@ func (p *Plan) Conclude() api.ClusterStatus {
 	}
 	set(api.Progressing, p.Waits, idle)
 	set(api.ActionNeeded, p.Needs, Note{"None", ""})
+	available := status.Get(api.Available)
+	summary := append(slices.Concat(p.Needs, p.Waits), Note{status.State, available.Message})[0]
+	isSettled := len(p.Needs) == 0 && (len(p.Waits) == 0 || summary.Reason == Paused)
+	status.Set(api.Ready, isSettled && (status.Is(api.Available) || available.Reason == Stopped), summary.Reason, summary.Message)
 	return status
 }

@@ -6,6 +6,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -44,7 +45,7 @@ func (p *planner) labelClaims() {
 	for _, m := range p.members {
 		switch {
 		case m.claim == nil || m.claim.DeletionTimestamp != nil:
-		case m.isCurrent() && m.mark(clusterAnnotation) != p.id.ClusterID:
+		case m.mark(clusterAnnotation) != p.id.ClusterID && (m.isCurrent() || slices.Contains(p.id.GivenUp, m.mark(clusterAnnotation))):
 			p.annotate(m.claim, clusterAnnotation, p.id.ClusterID, "Configuring", "it belongs to cluster "+p.id.ClusterID)
 		case m.isDamaged() && m.mark(damagedAnnotation) == "":
 			p.annotate(m.claim, damagedAnnotation, "true", "Configuring", "its data is damaged")
@@ -85,6 +86,8 @@ func (p *planner) discardClaims() {
 			p.wait("ScalingDown", "waiting until the pod %s is gone", m.name)
 		case p.dependent(m) != "":
 			p.wait("Replacing", "keeping the claim %s, because the keyspace %s has no majority", m.claim.Name, p.dependent(m))
+		case m.mark(borrowedAnnotation) != "":
+			p.need("LeftoverVolume", "the member of the claim %s was removed, but the claim may have other data too: delete it, and then any pod %s", m.claim.Name, m.name)
 		default:
 			p.do(Delete, m.claim, "DeletingVolume", "deleting the claim %s, because its member %s was removed", m.claim.Name, id)
 		}
@@ -118,6 +121,33 @@ func (p *planner) growVolumes() {
 			p.wait("GrowingVolumes", "waiting for the storage driver to enlarge the claim %s; see its events", m.claim.Name)
 		}
 	}
+}
+
+// takeBackGrowth lowers the requests that still wait for the size in the template. They must stay above the capacity.
+func (p *planner) takeBackGrowth(set *appsv1.StatefulSet) {
+	mistaken := *set.Spec.VolumeClaimTemplates[0].Spec.Resources.Requests.Storage()
+	for _, m := range p.members {
+		if m.claim == nil || m.claim.Status.Phase != corev1.ClaimBound || !m.claim.Spec.Resources.Requests.Storage().Equal(mistaken) {
+			continue
+		}
+		size := resource.NewQuantity(max(p.Spec.Storage.Size.Value(), m.claim.Status.Capacity.Storage().Value()+1<<20), resource.BinarySI)
+		if size.Cmp(mistaken) < 0 {
+			claim := m.claim.DeepCopy()
+			claim.Spec.Resources.Requests[corev1.ResourceStorage] = *size
+			p.do(Save, claim, "GrowingVolumes", "lowering the request of the claim %s to %s", claim.Name, size)
+		}
+	}
+}
+
+// volumeSize is 0 until a member has a volume.
+func (p *planner) volumeSize() *resource.Quantity {
+	var size int64
+	for _, m := range p.members {
+		if m.claim != nil && m.claim.Status.Phase == corev1.ClaimBound {
+			size = max(size, min(m.claim.Spec.Resources.Requests.Storage().Value(), m.claim.Status.Capacity.Storage().Value()))
+		}
+	}
+	return resource.NewQuantity(size, resource.BinarySI)
 }
 
 // hasOutdatedClaimTemplate reports whether a new member would get another volume than the spec says.

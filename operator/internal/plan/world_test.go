@@ -25,6 +25,12 @@ const clusterID = "this-cluster"
 // world is a state that takes the planner's writes.
 type world struct{ State }
 
+// server accepts everything, unless it has a refusal.
+type server struct{ refusal error }
+
+func (s server) Refusal(_, _ []client.Object) error { return s.refusal }
+func (server) Differs(_, _ client.Object) bool      { return false }
+
 func store[T client.Object](byName *map[string]T, object T) {
 	*byName = maps.Collect(maps.All(*byName)) // copies of a world stay independent
 	(*byName)[object.GetName()] = object
@@ -41,7 +47,7 @@ func (w *world) settle(t *testing.T) Plan {
 		if job, ok := action.Object.(*batchv1.Job); ok && action.Verb == Delete {
 			delete(w.Jobs, job.Name)
 			continue
-		} else if action.Verb != Save {
+		} else if action.Verb != Save && action.Verb != Patch {
 			return next
 		}
 		switch object := action.Object.(type) {
@@ -71,7 +77,7 @@ func (w *world) settle(t *testing.T) Plan {
 }
 
 func newSpec(members int32) *world {
-	return &world{State{Now: time.Now(), Cluster: objects.Cluster{Domain: "cluster.local", KvstoreCluster: &api.KvstoreCluster{
+	return &world{State{Now: time.Now(), DryRun: server{}, Cluster: objects.Cluster{Domain: "cluster.local", KvstoreCluster: &api.KvstoreCluster{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "test", Name: "kv", UID: "uid"},
 		Spec: api.ClusterSpec{
 			Members: members, Image: "image", Storage: api.Storage{Size: new(resource.MustParse("10Gi"))},

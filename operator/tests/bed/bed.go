@@ -25,8 +25,21 @@ import (
 	"kvstore/operator/internal/pki"
 )
 
-// Gateway is the address of the control plane, of DNS and of the tests, as pods see them.
-const Gateway = "10.99.0.1"
+// Gateway is the address of the control plane, of DNS and of the tests, as pods see them. Start sets it.
+var Gateway string
+
+// network has the addresses of one IP family. They exist only in the bed's own namespaces.
+type network struct {
+	gateway, podBits     string
+	pod                  string // a format for two bytes
+	services, apiService string
+	addressFlags         string
+}
+
+var networks = map[bool]network{
+	false: {"10.99.0.1", "/16", "10.99.%d.%d", "10.96.0.0/24", "10.96.0.1", ""},
+	true:  {"fd99::1", "/64", "fd99::%x:%x", "fd96::/120", "fd96::1", " nodad"},
+}
 
 // LaggingPort serves the Kubernetes API with watches that are late.
 const LaggingPort = "8443"
@@ -44,6 +57,7 @@ type Bed struct {
 	// Images maps the name of an image to a folder with its bin and lib, for pods that run as processes.
 	Images map[string]string
 
+	network
 	hasGuests bool
 	serving   pki.Pair
 	ca        pki.Pair
@@ -110,14 +124,15 @@ func (b *Bed) daemon(name string, command ...string) {
 }
 
 // Start returns when the cluster works. With guestDir, its hosts are virtual machines from make-guest.
-func Start(dir, guestDir string, images map[string]string) *Bed {
+func Start(dir, guestDir string, isIPv6 bool, images map[string]string) *Bed {
 	if os.Getpid() != 1 || len(Must(net.InterfaceAddrs())) > 0 {
 		log.Fatal("these tests need namespaces of their own: run scripts/test-kubernetes")
 	}
-	b := &Bed{Dir: dir, Images: images, hasGuests: guestDir != ""}
+	b := &Bed{Dir: dir, Images: images, network: networks[isIPv6], hasGuests: guestDir != ""}
+	Gateway = b.gateway
 	ctrl.SetLogger(logr.FromSlogHandler(slog.NewTextHandler(b.openLog("bed"), nil)))
-	ip("link set lo up", "link add name br0 address 02:00:00:00:00:01 type bridge", "address add "+Gateway+"/16 dev br0", "link set br0 up",
-		"route add local 10.96.0.0/24 dev lo src "+Gateway)
+	ip("link set lo up", "link add name br0 address 02:00:00:00:00:01 type bridge", "address add "+Gateway+b.podBits+" dev br0"+b.addressFlags, "link set br0 up",
+		"route add local "+b.services+" dev lo src "+Gateway)
 	b.startControlPlane()
 	go b.serveServices()
 	go b.serveLagging()
@@ -133,7 +148,7 @@ func Start(dir, guestDir string, images map[string]string) *Bed {
 
 func (b *Bed) startControlPlane() {
 	b.ca = Must(pki.NewCA("bed", time.Now()))
-	addresses := []net.IP{net.ParseIP(Gateway), net.ParseIP("10.96.0.1")}
+	addresses := []net.IP{net.ParseIP(Gateway), net.ParseIP(b.apiService)}
 	b.serving = Must(b.ca.Issue(pki.Subject{DNSNames: []string{"kubernetes"}, IPAddresses: addresses}, time.Now()))
 	b.write("ca.crt", string(b.ca.Cert))
 	b.write("api.crt", string(b.serving.Cert))
@@ -142,14 +157,14 @@ func (b *Bed) startControlPlane() {
 	check(os.Setenv("KUBECONFIG", b.write("kubeconfig", `
 current-context: bed
 contexts: [{name: bed, context: {cluster: bed, user: admin}}]
-clusters: [{name: bed, cluster: {server: "https://`+Gateway+`", certificate-authority: ca.crt}}]
+clusters: [{name: bed, cluster: {server: "https://`+net.JoinHostPort(Gateway, "443")+`", certificate-authority: ca.crt}}]
 users: [{name: admin, user: {token: `+adminToken+`}}]`)))
 	start := func(line string) { b.daemon(strings.Fields(line)[0], strings.Fields(line)...) }
 	start("kvstore-server --node-id=store --bootstrap --compatibility=etcd --data-dir=store --http-port=18081")
 	start(`kube-apiserver --etcd-servers=http://127.0.0.1:2379 --secure-port=443 --advertise-address=` + Gateway + `
 		--tls-cert-file=api.crt --tls-private-key-file=api.key --token-auth-file=tokens --authorization-mode=RBAC
 		--service-account-key-file=api.crt --service-account-signing-key-file=api.key --service-account-issuer=https://kubernetes
-		--service-cluster-ip-range=10.96.0.0/24 --kubelet-preferred-address-types=InternalIP
+		--service-cluster-ip-range=` + b.services + ` --kubelet-preferred-address-types=InternalIP
 		--enable-admission-plugins=PodNodeSelector,OwnerReferencesPermissionEnforcement --disable-admission-plugins=TaintNodesByCondition`)
 	await("the API server", func() error {
 		_, err := Run("", "kubectl", "get", "--raw=/readyz")

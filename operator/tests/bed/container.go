@@ -17,16 +17,24 @@ import (
 	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
 // user is that of the images.
 const user = 65532
 
+// ids returns the user of the containers, and the group that owns their volumes.
+func (r *podRunner) ids() (uid, gid int) {
+	context := r.pod.Spec.SecurityContext
+	return int(ptr.Deref(context.RunAsUser, user)), int(ptr.Deref(context.FSGroup, 0))
+}
+
 func (r *podRunner) path(name string) string { return filepath.Join(r.Dir, "pods", r.id, name) }
 
 // syncVolumes creates or updates a folder for each volume.
 func (r *podRunner) syncVolumes() error {
+	uid, gid := r.ids()
 	for _, volume := range r.pod.Spec.Volumes {
 		dir := r.path("volumes/" + volume.Name)
 		check(os.MkdirAll(filepath.Dir(dir), 0o755))
@@ -35,17 +43,19 @@ func (r *podRunner) syncVolumes() error {
 			if err := r.get(source.ClaimName, &claim); err != nil {
 				return err
 			}
-			_ = os.Symlink(r.VolumePath(&claim), dir) // it exists from the second call on
+			if os.Symlink(r.VolumePath(&claim), dir) == nil { // it exists from the second call on
+				check(errors.Join(os.Chown(dir, 0, gid), os.Chmod(dir, 0o775|os.ModeSetgid)))
+			}
 			continue
 		}
 		files, mode, err := r.filesOf(volume)
 		if err != nil {
 			return err
 		}
-		check(errors.Join(os.MkdirAll(dir, 0o755), os.Chown(dir, user, user)))
+		check(errors.Join(os.MkdirAll(dir, 0o755), os.Chown(dir, uid, gid)))
 		for name, content := range files {
 			if old, _ := os.ReadFile(dir + "/" + name); !bytes.Equal(old, content) {
-				check(errors.Join(os.WriteFile(dir+"/.new", content, mode), os.Chown(dir+"/.new", 0, user), os.Rename(dir+"/.new", dir+"/"+name)))
+				check(errors.Join(os.WriteFile(dir+"/.new", content, mode), os.Chown(dir+"/.new", 0, gid), os.Rename(dir+"/.new", dir+"/"+name)))
 			}
 		}
 		for _, entry := range Must(os.ReadDir(dir)) {
@@ -92,9 +102,10 @@ func (r *podRunner) filesOf(volume corev1.Volume) (files map[string][]byte, mode
 }
 
 func (r *podRunner) commandOf(container corev1.Container) *exec.Cmd {
+	uid, gid := r.ids()
 	program := &exec.Cmd{
-		Path: "/usr/bin/env", Dir: "/", Env: []string{"PATH=/image/bin:/usr/bin", "KUBERNETES_SERVICE_HOST=10.96.0.1", "KUBERNETES_SERVICE_PORT=443"},
-		SysProcAttr: &syscall.SysProcAttr{Chroot: r.path("root"), Credential: &syscall.Credential{Uid: user, Gid: user}},
+		Path: "/usr/bin/env", Dir: "/", Env: []string{"PATH=/image/bin:/usr/bin", "KUBERNETES_SERVICE_HOST=" + r.apiService, "KUBERNETES_SERVICE_PORT=443"},
+		SysProcAttr: &syscall.SysProcAttr{Chroot: r.path("root"), Credential: &syscall.Credential{Uid: uint32(uid), Gid: user, Groups: []uint32{uint32(gid)}}},
 	}
 	references := []string{"$$", "$"}
 	for _, variable := range container.Env {

@@ -26,6 +26,9 @@ import (
 // KillAfter is an annotation of a pod. Its process is killed whenever it logs this text, and restarts at once.
 const KillAfter = "bed/kill-after"
 
+// Sidecar is an annotation of a pod, with the name of a container that seems to run until the pod is deleted.
+const Sidecar = "bed/sidecar"
+
 // AddHosts gives a namespace its own hosts, so that its faults spare other tests. It returns their selector.
 func (b *Bed) AddHosts(namespace string) string {
 	if b.hasGuests {
@@ -66,7 +69,7 @@ func (b *Bed) runPods() {
 		for _, pod := range pods.Items {
 			if _, isKnown := b.pods.Load(pod.UID); !isKnown && pod.Spec.NodeName != "" {
 				number++
-				runner := &podRunner{Bed: b, pod: pod.DeepCopy(), id: fmt.Sprint("pod", number), address: fmt.Sprintf("10.99.%d.%d", 1+number/250, 1+number%250)}
+				runner := &podRunner{Bed: b, pod: pod.DeepCopy(), id: fmt.Sprint("pod", number), address: fmt.Sprintf(b.network.pod, 1+number/250, 1+number%250)}
 				b.pods.Store(pod.UID, runner)
 				go runner.run()
 			}
@@ -96,14 +99,22 @@ func (r *podRunner) isDeleted() bool {
 
 func (r *podRunner) run() {
 	ip("netns add "+r.id, "link add name "+r.id+" type veth peer name eth0 netns "+r.id, "link set "+r.id+" master br0 up")
-	Must(Run("link set lo up\nlink set eth0 up\naddress add "+r.address+"/16 dev eth0\nroute add default via "+Gateway, "ip", "-n", r.id, "-batch", "-"))
+	Must(Run("link set lo up\nlink set eth0 up\naddress add "+r.address+r.podBits+" dev eth0"+r.addressFlags+"\nroute add default via "+Gateway, "ip", "-n", r.id, "-batch", "-"))
 	status := &r.pod.Status
-	*status = corev1.PodStatus{PodIP: r.address, Phase: corev1.PodPending, Conditions: []corev1.PodCondition{{Type: corev1.PodReady}}}
+	*status = corev1.PodStatus{PodIP: r.address, PodIPs: []corev1.PodIP{{IP: r.address}}, Phase: corev1.PodPending, Conditions: []corev1.PodCondition{{Type: corev1.PodReady}}}
 	succeeded := true
 	for _, container := range r.pod.Spec.InitContainers {
 		succeeded = succeeded && r.supervise(container, &status.InitContainerStatuses)
 	}
-	if succeeded && r.supervise(r.pod.Spec.Containers[0], &status.ContainerStatuses) {
+	succeeded = succeeded && r.supervise(r.pod.Spec.Containers[0], &status.ContainerStatuses)
+	if name := r.pod.Annotations[Sidecar]; name != "" {
+		running := corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
+		status.ContainerStatuses = append(status.ContainerStatuses, corev1.ContainerStatus{Name: name, State: running})
+		for ; !r.isDeleted(); time.Sleep(interval) {
+			r.report(false)
+		}
+	}
+	if succeeded {
 		status.Phase = corev1.PodSucceeded
 	} else {
 		status.Phase = corev1.PodFailed

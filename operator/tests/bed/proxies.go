@@ -18,7 +18,7 @@ import (
 
 // serveServices stands in for kube-proxy, for kvstore's HTTP port. All addresses of Services are local.
 func (b *Bed) serveServices() {
-	listener := Must(net.Listen("tcp4", ":8081"))
+	listener := Must(net.Listen("tcp", ":8081"))
 	for {
 		from := Must(listener.Accept())
 		go func() {
@@ -27,7 +27,7 @@ func (b *Bed) serveServices() {
 			if len(addresses) == 0 {
 				return
 			}
-			to, err := net.DialTimeout("tcp", addresses[rand.N(len(addresses))]+":8081", 5*time.Second)
+			to, err := net.DialTimeout("tcp", net.JoinHostPort(addresses[rand.N(len(addresses))], "8081"), 5*time.Second)
 			if err != nil {
 				return
 			}
@@ -68,7 +68,7 @@ func (r lateReader) Read(buffer []byte) (int, error) {
 }
 
 func (b *Bed) serveLagging() {
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: Gateway})
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: net.JoinHostPort(Gateway, "443")})
 	proxy.ErrorLog = log.New(io.Discard, "", 0)
 	proxy.Transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: b.serving.ClientConfig(b.ca.Cert, "").RootCAs}, ForceAttemptHTTP2: true}
 	proxy.ModifyResponse = func(response *http.Response) error {

@@ -3,6 +3,7 @@ package bed
 import (
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -27,7 +28,9 @@ func (b *Bed) provision() {
 		check(b.Cache.List(ctx, &claims))
 		for _, claim := range claims.Items {
 			host, size := claim.Annotations["volume.kubernetes.io/selected-node"], claim.Spec.Resources.Requests.Storage()
-			if host != "" && paths[claim.UID] == "" {
+			if size.Value() > 1<<40 {
+				continue // no disk is that large
+			} else if host != "" && paths[claim.UID] == "" {
 				paths[claim.UID] = b.createVolume(&claim, host, len(paths))
 			} else if claim.Status.Phase == corev1.ClaimBound && claim.Status.Capacity.Storage().Cmp(*size) < 0 {
 				check(unix.Mount("", paths[claim.UID], "", unix.MS_REMOUNT, fmt.Sprint("size=", size.Value())))
@@ -51,9 +54,11 @@ func (b *Bed) createVolume(claim *corev1.PersistentVolumeClaim, host string, num
 		if *claim.Spec.StorageClassName == "growing" {
 			check(unix.Mount("volume", path, "tmpfs", 0, fmt.Sprint("size=", claim.Spec.Resources.Requests.Storage().Value())))
 		}
-		check(os.Chown(path, user, user))
 	}
 	onHost := corev1.NodeSelectorRequirement{Key: corev1.LabelHostname, Operator: corev1.NodeSelectorOpIn, Values: []string{host}}
+	if slices.Contains(claim.Spec.AccessModes, corev1.ReadWriteMany) {
+		onHost.Operator, onHost.Values = corev1.NodeSelectorOpExists, nil
+	}
 	check(b.Create(ctx, &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: string(claim.UID)}, Spec: corev1.PersistentVolumeSpec{
 		Capacity: claim.Spec.Resources.Requests, AccessModes: claim.Spec.AccessModes, StorageClassName: *claim.Spec.StorageClassName,
 		ClaimRef:               &corev1.ObjectReference{Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID},

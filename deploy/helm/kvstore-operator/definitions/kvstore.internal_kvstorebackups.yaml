@@ -64,6 +64,10 @@ spec:
           spec:
             description: BackupSpec describes a backup.
             properties:
+              allKeyspaces:
+                description: Back up every keyspace with its settings, also future
+                  ones.
+                type: boolean
               base:
                 default: 6h
                 description: The time between base snapshots.
@@ -128,6 +132,11 @@ spec:
                 x-kubernetes-validations:
                 - message: cannot change
                   rule: self == oldSelf
+              replaces:
+                description: The name of an ended backup in the same location. Its
+                  files are otherwise kept by its own rules.
+                pattern: ^[-._A-Za-z0-9]{1,64}$
+                type: string
               to:
                 description: Location is where backups are stored.
                 properties:
@@ -190,7 +199,13 @@ spec:
             - fieldPath: .claimSize
               message: needs to.claimName
               rule: '!has(self.claimSize) || has(self.to.claimName)'
+            - fieldPath: .allKeyspaces
+              message: cannot be combined with keyspace
+              rule: '!has(self.allKeyspaces) || !self.allKeyspaces || self.keyspace
+                == ''default'''
           status:
+            default:
+              observedGeneration: -1
             description: BackupStatus is the observed state of a backup.
             properties:
               clusterId:
@@ -256,6 +271,7 @@ spec:
                 type: string
               observedGeneration:
                 description: The generation of the spec that this status describes.
+                  It is -1 at first, so that Helm and Flux wait for the operator.
                 format: int64
                 type: integer
               periods:

@@ -95,6 +95,7 @@ spec:
                 type: string
               replicas:
                 default: 3
+                description: The number of members that have a copy.
                 enum:
                 - 1
                 - 3
@@ -111,6 +112,8 @@ spec:
               rule: 'has(self.name) ? has(oldSelf.name) && self.name == oldSelf.name
                 : !has(oldSelf.name)'
           status:
+            default:
+              observedGeneration: -1
             description: KeyspaceStatus is the observed state of a keyspace.
             properties:
               bytes:
@@ -180,6 +183,7 @@ spec:
                 type: string
               observedGeneration:
                 description: The generation of the spec that this status describes.
+                  It is -1 at first, so that Helm and Flux wait for the operator.
                 format: int64
                 type: integer
             type: object

@@ -100,6 +100,8 @@ spec:
             - from
             type: object
           status:
+            default:
+              observedGeneration: -1
             description: MirrorStatus is the observed state of a standby.
             properties:
               conditions:
@@ -160,6 +162,7 @@ spec:
                 type: string
               observedGeneration:
                 description: The generation of the spec that this status describes.
+                  It is -1 at first, so that Helm and Flux wait for the operator.
                 format: int64
                 type: integer
               role:

@@ -38,8 +38,8 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: KvstoreRestore replaces a cluster with a new one on new volumes,
-          once it is confirmed.
+        description: KvstoreRestore replaces a cluster with a new one, once it is
+          confirmed.
         properties:
           apiVersion:
             description: |-
@@ -82,6 +82,9 @@ spec:
                     description: BackupSource is a moment in a backup. By default,
                       it is the newest.
                     properties:
+                      allKeyspaces:
+                        description: Restore every keyspace, from a backup with allKeyspaces.
+                        type: boolean
                       claimName:
                         description: An existing PersistentVolumeClaim.
                         maxLength: 253
@@ -137,6 +140,17 @@ spec:
                         maximum: 9007199254740991
                         minimum: 1
                         type: integer
+                      skipKeyspaces:
+                        description: Omit these, for example because their backup
+                          is damaged.
+                        items:
+                          description: KeyspaceName has up to 63 lower-case letters,
+                            digits and inner hyphens.
+                          maxLength: 63
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        maxItems: 64
+                        type: array
                       until:
                         description: A time such as 2026-03-01T12:00:00Z.
                         format: date-time
@@ -145,8 +159,20 @@ spec:
                     x-kubernetes-validations:
                     - message: may have only one of until and revision
                       rule: '!has(self.until) || !has(self.revision)'
+                    - fieldPath: .allKeyspaces
+                      message: 'cannot be combined with revision, because each keyspace
+                        has its own: use until'
+                      rule: '!has(self.allKeyspaces) || !self.allKeyspaces || !has(self.revision)'
+                    - fieldPath: .skipKeyspaces
+                      message: needs allKeyspaces
+                      rule: '!has(self.skipKeyspaces) || has(self.allKeyspaces) &&
+                        self.allKeyspaces'
                     - message: needs exactly one of claimName and rclone
                       rule: has(self.claimName) != has(self.rclone)
+                  inPlace:
+                    description: Let the survivors continue on their volumes, with
+                      all keyspaces. The other members' volumes can never rejoin.
+                    type: boolean
                   survivors:
                     description: Use the member with the newest log, after a lost
                       quorum.
@@ -157,11 +183,16 @@ spec:
                   rule: self == oldSelf
                 - message: needs exactly one of survivors and backup
                   rule: (has(self.survivors) && self.survivors) != has(self.backup)
+                - fieldPath: .inPlace
+                  message: needs survivors
+                  rule: '!has(self.inPlace) || !self.inPlace || !has(self.backup)'
             required:
             - cluster
             - from
             type: object
           status:
+            default:
+              observedGeneration: -1
             description: RestoreStatus is the plan and the result of a restore.
             properties:
               backupRevision:
@@ -229,11 +260,22 @@ spec:
                 description: The cluster was not available when the restore was created.
                   If it recovers, the restore fails.
                 type: boolean
+              keyspaces:
+                items:
+                  type: string
+                type: array
+              lost:
+                description: 'With inPlace: the members that are given up, and the
+                  keyspaces that are recovered besides default.'
+                items:
+                  type: string
+                type: array
               newest:
                 description: The source with the newest data.
                 type: string
               observedGeneration:
                 description: The generation of the spec that this status describes.
+                  It is -1 at first, so that Helm and Flux wait for the operator.
                 format: int64
                 type: integer
               replaces:

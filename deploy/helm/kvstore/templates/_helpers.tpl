@@ -1,7 +1,11 @@
+{{- /* helm upgrade --reuse-values omits the defaults of newer values, so each may be missing. */}}
+{{- define "kvstore.name" }}{{ .Values.fullnameOverride | default .Release.Name }}{{ end }}
+{{- define "kvstore.anyAddress" }}{{ if .Values.ipv6 }}[::]{{ else }}0.0.0.0{{ end }}{{ end }}
+
 {{- /* The names and selectors are those of the operator, so that it can adopt the cluster. */}}
 {{- define "kvstore.labels" -}}
 app.kubernetes.io/name: kvstore
-app.kubernetes.io/instance: {{ quote .Release.Name }}
+app.kubernetes.io/instance: {{ include "kvstore.name" $ | quote }}
 {{- end }}
 
 {{- define "kvstore.servers" -}}
@@ -19,14 +23,21 @@ namespace: {{ quote .Release.Namespace }}
 labels: {{- include "kvstore.labels" . | nindent 2 }}
 {{- end }}
 
-{{- define "kvstore.domain" }}{{ .Release.Name }}-peers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}{{ end }}
-{{- define "kvstore.secret" }}{{ .Values.tls.secretName | default (print .Release.Name "-tls") | quote }}{{ end }}
-{{- define "kvstore.rootSecret" }}{{ .Values.tls.rootSecretName | default (print .Release.Name "-root-tls") | quote }}{{ end }}
+{{- define "kvstore.domain" }}{{ include "kvstore.name" $ }}-peers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}{{ end }}
+{{- define "kvstore.secret" }}{{ .Values.tls.secretName | default (print (include "kvstore.name" $) "-tls") | quote }}{{ end }}
+{{- define "kvstore.rootSecret" }}{{ .Values.tls.rootSecretName | default (print (include "kvstore.name" $) "-root-tls") | quote }}{{ end }}
 
 {{- define "kvstore.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
-securityContext: {runAsNonRoot: true, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
+{{- $context := .Values.securityContext | default (dict "fsGroup" 65532 "fsGroupChangePolicy" "OnRootMismatch") | deepCopy }}
+{{- with $context.fsGroup | default $context.runAsGroup | default $context.runAsUser }}
+{{- $_ := set $context "fsGroup" . }}
+{{- end }}
+securityContext: {{ mergeOverwrite (dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault")) $context | toJson }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
 {{ pick .Values "imagePullSecrets" "nodeSelector" "tolerations" | toYaml }}
 {{- end }}
 

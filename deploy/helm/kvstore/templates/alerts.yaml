@@ -1,5 +1,5 @@
 {{- if .Values.alerts.enabled }}
-{{- $metadata := merge (include "kvstore.metadata" . | fromYaml) (dict "name" .Release.Name "labels" .Values.alerts.labels) | toJson }}
+{{- $metadata := merge (include "kvstore.metadata" . | fromYaml) (dict "name" (include "kvstore.name" $) "labels" .Values.alerts.labels) | toJson }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata: {{ $metadata }}
@@ -9,7 +9,7 @@ spec:
   podMetricsEndpoints:
     - port: https
       scheme: https
-      tlsConfig: {serverName: {{ quote .Release.Name }}, ca: {secret: {name: {{ include "kvstore.secret" . }}, key: ca.crt}}}
+      tlsConfig: {serverName: {{ include "kvstore.name" $ | quote }}, ca: {secret: {name: {{ include "kvstore.secret" . }}, key: ca.crt}}}
       # The address of a pod changes with each restart.
       relabelings: [{sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance}]
     - port: metrics
@@ -19,10 +19,10 @@ kind: PrometheusRule
 metadata: {{ $metadata }}
 {{- /* The series of another release must not hide a missing one of this. */}}
 {{- $spec := .Files.Get "alerts.yml" | fromYaml }}
-{{- $own := printf `${1}{job="%s/%s"}` .Release.Namespace .Release.Name }}
+{{- $own := printf `${1}{job="%s/%s"}` .Release.Namespace (include "kvstore.name" $) }}
 {{- range $spec.groups }}
 {{- range .rules }}
-{{- $_ := set . "expr" (regexReplaceAll `\b(up|(kvstore|process)_\w+)\b` .expr $own | replace "}{" ",") }}
+{{- $_ := set . "expr" (regexReplaceAll `\b(up|(kvstore|process)_\w+)\b(\{job=~"[^"]*"\})?` .expr $own | replace "}{" ",") }}
 {{- end }}
 {{- end }}
 spec: {{- toYaml $spec | nindent 2 }}

@@ -5,18 +5,21 @@
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ .Release.Name }}-backup
+  name: {{ include "kvstore.name" $ }}-backup
   {{- include "kvstore.metadata" . | nindent 2 }}
 spec:
   replicas: {{ empty $backup.rclone | ternary 1 2 }}
   strategy: {type: Recreate}
   selector:
-    matchLabels: {kvstore.internal/agent: {{ .Release.Name }}-backup}
+    matchLabels: {kvstore.internal/agent: {{ include "kvstore.name" $ }}-backup}
   template:
     metadata:
       labels: {{- include "kvstore.labels" . | nindent 8 }}
         app.kubernetes.io/component: backup
-        kvstore.internal/agent: {{ .Release.Name }}-backup
+        kvstore.internal/agent: {{ include "kvstore.name" $ }}-backup
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
       {{- include "kvstore.pod" . | nindent 6 }}
       containers:
@@ -24,9 +27,9 @@ spec:
           image: {{ ($backup.rclone).image | default .Values.image | quote }}
           {{- include "kvstore.container" . | nindent 10 }}
           command: [kvstore-client]
-          args: [backup, run, "--metrics=0.0.0.0:8091"]
+          args: [backup, run, "--metrics={{ include "kvstore.anyAddress" . }}:8091"]
           env:
-            - {name: KVSTORE_SERVER, value: "https://{{ .Release.Name }}.{{ .Release.Namespace }}.svc:8081"}
+            - {name: KVSTORE_SERVER, value: "https://{{ include "kvstore.name" $ }}.{{ .Release.Namespace }}.svc:8081"}
             - {name: KVSTORE_TLS, value: /etc/kvstore/tls}
             - {name: KVSTORE_TOKEN_FILE, value: /etc/kvstore/token/token}
             {{- with $backup.rclone }}
@@ -42,7 +45,7 @@ spec:
             - {name: KVSTORE_BACKUP_KEY_FILE, value: /etc/kvstore/backup/key}
             {{- end }}
           ports: [{name: metrics, containerPort: 8091}]
-          resources: {requests: {memory: 128Mi}, limits: {memory: 2Gi}}
+          resources: {{ $backup.resources | default (fromYaml "{requests: {memory: 128Mi}, limits: {memory: 2Gi}}") | toJson }}
           volumeMounts:
             - {name: tmp, mountPath: /tmp}
             - {name: tls, mountPath: /etc/kvstore/tls}
@@ -54,7 +57,7 @@ spec:
       volumes:
         - {name: tmp, emptyDir: {}}
         - {name: tls, secret: {secretName: {{ include "kvstore.secret" . }}, items: [{key: ca.crt, path: ca.crt}]}}
-        - {name: token, secret: {secretName: {{ $backup.tokenSecretName | default (print .Release.Name "-backup-token") | quote }}, defaultMode: 0440}}
+        - {name: token, secret: {secretName: {{ $backup.tokenSecretName | default (print (include "kvstore.name" $) "-backup-token") | quote }}, defaultMode: 0440}}
         {{- with $backup.rclone }}
         - {name: backups, secret: {secretName: {{ quote .secretName }}, defaultMode: 0440}}
         {{- else }}

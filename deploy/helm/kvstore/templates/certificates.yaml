@@ -1,5 +1,5 @@
 {{- if .Values.tls.issuerRef }}
-{{- $service := printf "%s.%s" .Release.Name .Release.Namespace }}
+{{- $service := printf "%s.%s" (include "kvstore.name" $) .Release.Namespace }}
 {{- range list "kvstore.secret" "kvstore.rootSecret" }}
 ---
 apiVersion: cert-manager.io/v1
@@ -16,14 +16,14 @@ spec:
   usages: [digital signature, client auth, server auth]
   dnsNames:
     - "*.{{ include "kvstore.domain" $ }}"
-    - {{ quote $.Release.Name }}
+    - {{ include "kvstore.name" $ | quote }}
     - {{ $service }}
     - {{ $service }}.svc
     - {{ $service }}.svc.{{ $.Values.clusterDomain }}
     - localhost
   {{- else }}
   usages: [digital signature, client auth]
-  uris: ["spiffe://{{ $.Release.Name }}/kvstore/user/root"]
+  uris: ["spiffe://{{ include "kvstore.name" $ }}/kvstore/user/root"]
   {{- end }}
 {{- end }}
 {{- end }}

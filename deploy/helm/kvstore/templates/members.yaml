@@ -1,7 +1,16 @@
+{{- /* A StatefulSet writes to any claim that has the right name. */}}
+{{- range until (int .Values.replicas) }}
+{{- $claim := printf "data-%s-%d" (include "kvstore.name" $) . }}
+{{- $found := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim }}
+{{- $owner := dig "metadata" "labels" "app.kubernetes.io/name" (dig "metadata" "labels" "app" "kvstore" $found) $found }}
+{{- if and (ne $owner "kvstore") (not (lookup "v1" "Pod" $.Release.Namespace (trimPrefix "data-" $claim))) }}
+{{- fail (printf "the claim %s belongs to %q: delete it, or choose another name for the release" $claim $owner) }}
+{{- end }}
+{{- end -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ quote .Release.Name }}
+  name: {{ include "kvstore.name" $ | quote }}
   {{- include "kvstore.metadata" . | nindent 2 }}
 spec:
   maxUnavailable: 1
@@ -11,11 +20,11 @@ spec:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ quote .Release.Name }}
+  name: {{ include "kvstore.name" $ | quote }}
   {{- include "kvstore.metadata" . | nindent 2 }}
 spec:
   replicas: {{ .Values.replicas }}
-  serviceName: {{ .Release.Name }}-peers
+  serviceName: {{ include "kvstore.name" $ }}-peers
   podManagementPolicy: Parallel
   updateStrategy: {type: RollingUpdate}
   selector:
@@ -23,6 +32,9 @@ spec:
   template:
     metadata:
       labels: {{- include "kvstore.voters" . | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
       {{- include "kvstore.pod" . | nindent 6 }}
       {{- if .Values.spread }}
@@ -39,6 +51,12 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "kvstore.voters" . | nindent 20 }}
       {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- range . }}
+        - {{ merge (deepCopy .) (empty .labelSelector | ternary (dict "labelSelector" (dict "matchLabels" (include "kvstore.voters" $ | fromYaml))) dict) | toJson }}
+        {{- end }}
+      {{- end }}
       containers:
         - name: kvstore
           image: {{ quote .Values.image }}
@@ -50,6 +68,9 @@ spec:
             - --config=/etc/kvstore/config/kvstore.json
             - --advertise-address=$(POD).{{ include "kvstore.domain" . }}:7001
             - --set=apis.0.advertise=$(POD).{{ include "kvstore.domain" . }}:8081
+            {{- if .Values.ipv6 }}
+            - --bind-address=[::]:7001
+            {{- end }}
             {{- if .Values.etcdApi }}
             - --grpc-port=2379
             {{- end }}
@@ -90,7 +111,7 @@ spec:
             {{- end }}
       volumes:
         - {name: tmp, emptyDir: {}}
-        - {name: config, configMap: {name: {{ quote .Release.Name }}}}
+        - {name: config, configMap: {name: {{ include "kvstore.name" $ | quote }}}}
         - {name: tls, secret: {secretName: {{ include "kvstore.secret" . }}, defaultMode: 0440}}
         - name: root
           secret:

@@ -1,7 +1,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-peers
+  name: {{ include "kvstore.name" $ }}-peers
   {{- include "kvstore.metadata" . | nindent 2 }}
 spec:
   clusterIP: None
@@ -14,10 +14,16 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ quote .Release.Name }}
+  name: {{ include "kvstore.name" $ | quote }}
   {{- include "kvstore.metadata" . | nindent 2 }}
+  {{- with .Values.service.annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- if .Values.ipv6 }}
+  ipFamilyPolicy: PreferDualStack
+  {{- end }}
   selector: {{- include "kvstore.servers" . | nindent 4 }}
   ports:
     - {name: https, port: 8081, targetPort: https}

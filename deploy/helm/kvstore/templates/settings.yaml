@@ -1,31 +1,31 @@
-{{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" .Release.Name) }}
-{{- fail "the name of the release must begin with a letter, and have at most 40 letters, digits and hyphens" }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" (include "kvstore.name" $)) }}
+{{- fail "the name of the release, or fullnameOverride, must begin with a letter, and have at most 40 letters, digits and hyphens" }}
 {{- end }}
 {{- /* The list follows the replicas, so that one surviving volume prevents a second cluster. */}}
 {{- $members := list }}
 {{- range until (int .Values.replicas) }}
-{{- $members = append $members (printf "%s-%d=%[1]s-%[2]d.%s:7001" $.Release.Name . (include "kvstore.domain" $)) }}
+{{- $members = append $members (printf "%s-%d=%[1]s-%[2]d.%s:7001" (include "kvstore.name" $) . (include "kvstore.domain" $)) }}
 {{- end -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ quote .Release.Name }}
+  name: {{ include "kvstore.name" $ | quote }}
   {{- include "kvstore.metadata" . | nindent 2 }}
 data:
   kvstore.json: |
     {
-      "cluster_name": "{{ .Release.Name }}",
-      "bind_address": "0.0.0.0:7001",
+      "cluster_name": "{{ include "kvstore.name" $ }}",
+      "bind_address": "{{ include "kvstore.anyAddress" . }}:7001",
       "initial_members": {{ toPrettyJson $members | indent 6 | trim }},
-      "apis": [{"plugin": "api-http", "listen": "0.0.0.0:8081"}],
+      "apis": [{"plugin": "api-http", "listen": "{{ include "kvstore.anyAddress" . }}:8081"}],
       "transport": {"plugin": "transport-thrift"},
       "auth": {"required": true},
-      "membership": {"admit": ["{{ .Release.Name }}-?"], "replace_ms": 60000},
+      "membership": {"admit": ["{{ include "kvstore.name" $ }}-?"], "replace_ms": 60000},
       "tls": {
         "ca_file": "/etc/kvstore/tls/ca.crt",
         "cert_file": "/etc/kvstore/tls/tls.crt",
         "key_file": "/etc/kvstore/tls/tls.key",
         "peer_names": ["*.{{ include "kvstore.domain" . }}"],
-        "client_names": ["spiffe://{{ .Release.Name }}/kvstore/user/*"]
+        "client_names": ["spiffe://{{ include "kvstore.name" $ }}/kvstore/user/*"]
       }
     }
