@@ -152,6 +152,9 @@ func attached[T attachedObject](o *operator, condition string, update func(conte
 		status := after.Conditions()
 		status.ObservedGeneration = after.GetGeneration()
 		if main := status.Get(condition); status.Is(api.Complete) || status.Is(api.Failed) {
+			if status.Get(api.Ready).ObservedGeneration == after.GetGeneration() {
+				return ctrl.Result{}, nil // an ended restore needs no polling
+			}
 			status.Set(api.Ready, status.Is(condition), main.Reason, main.Message)
 			return o.finish(ctx, before, after, false)
 		}

@@ -66,13 +66,12 @@ func (p *planner) isMistaken(claim *corev1.PersistentVolumeClaim) bool {
 // retryClaims lets a corrected size or class take effect, because a pending claim cannot change.
 func (p *planner) retryClaims() bool {
 	for _, m := range p.members {
-		switch set := p.Sets[p.SetName(m.role)]; {
+		switch set, claim := p.Sets[p.SetName(m.role)], p.Claims[p.id.ClaimName(m.name)]; {
 		case set != nil && (volumesOf(set) != p.id.Volumes || p.hasOutdatedClaimTemplate(set)):
 		case m.runs() && m.pod.Status.Phase == corev1.PodPending && m.pod.Spec.NodeName == "" && m.claim == nil &&
 			p.ForeignClaims[p.id.ClaimName(m.name)] == nil && p.Now.Sub(m.pod.CreationTimestamp.Time) > creationPatience:
 			p.do(Delete, m.pod, "Configuring", "deleting the pod %s, so that it gets a claim", m.name)
-		case p.Claims[p.id.ClaimName(m.name)] != nil && p.isMistaken(p.Claims[p.id.ClaimName(m.name)]):
-			claim := p.Claims[p.id.ClaimName(m.name)]
+		case claim != nil && p.isMistaken(claim):
 			p.do(Delete, claim, "Configuring", "deleting the claim %s, because it has no volume, and spec.storage has changed", claim.Name)
 		}
 	}
