@@ -48,7 +48,11 @@ namespace kvstore::host {
 namespace {
 
 // One step of a large delete can take seconds.  The systemd unit kills the process after 15 s.
+#ifndef __SANITIZE_THREAD__
 constexpr std::chrono::seconds kStopTimeout{12};
+#else
+constexpr std::chrono::seconds kStopTimeout{36};  // it slows a last compaction more than tenfold
+#endif
 constexpr std::chrono::seconds kFinalMessageTimeout{1};
 
 constexpr int kStderrMsMax = 1'000;
