@@ -53,7 +53,8 @@ install(FILES README.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY docs examples DESTINATION ${CMAKE_INSTALL_DOCDIR} USE_SOURCE_PERMISSIONS
   PATTERN build EXCLUDE PATTERN __pycache__ EXCLUDE)
 file(GLOB references RELATIVE ${CMAKE_SOURCE_DIR} core/abi/*.md core/sdk/*.md plugin-check/*.md
-  plugin-check/*/*.md plugins/*/README.md bindings/README.md bindings/*/README.md client/README.md config/README.md deploy/README.md host/METRICS.md)
+  plugin-check/*/*.md plugins/*/README.md bindings/*.md bindings/*/README.md client/README.md client/grpc/README.md
+  config/README.md deploy/README.md host/METRICS.md)
 foreach(reference ${references})
   cmake_path(GET reference PARENT_PATH folder)
   install(FILES ${reference} DESTINATION ${CMAKE_INSTALL_DOCDIR}/${folder})

@@ -190,7 +190,7 @@ void declare(CLI::App& app) {
   }
   app.footer(
       "Precedence, highest first: flags, environment, configuration file, defaults.\n"
-      "All configuration keys are described in docs/configuration.md.\n\n"
+      "All configuration keys are described in docs/reference/settings.md.\n\n"
       "Single-node cluster: kvstore-server --node-id node1 --bootstrap\n"
       "Three-node cluster:  kvstore-server --node-id node1 --bind-address 10.0.0.1:7001 \\\n"
       "    --initial-members node1=10.0.0.1:7001,node2=10.0.0.2:7001,node3=10.0.0.3:7001\n"

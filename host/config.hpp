@@ -1,5 +1,6 @@
 // The server configuration and its defaults.  It is read from JSON and validated against
-// config/schema.json, which is compiled into the program. docs/configuration.md lists every key.
+// config/schema.json, which is compiled into the program. docs/reference/settings.md lists every
+// key.
 #pragma once
 
 #include <cstdint>

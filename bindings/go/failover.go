@@ -1,6 +1,6 @@
 package kvstore
 
-// Failover and safe retries. docs/client-rules.md has the rules.
+// Failover and safe retries. bindings/BEHAVIOR.md has the rules.
 
 import (
 	"cmp"

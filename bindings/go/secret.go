@@ -46,7 +46,7 @@ func (s *secret) set(value string) error {
 	return nil
 }
 
-// pathOf follows "Paths" in docs/input-formats.md, for variables that no shell has expanded.
+// pathOf follows "Paths" in docs/reference/input-formats.md, for variables that no shell has expanded.
 func pathOf(name string) string {
 	if _, err := os.Stat(name); err == nil {
 		return name

@@ -1,6 +1,6 @@
 package kvstore
 
-// Takes a call from a standby to its primary. See "Two sites" in docs/client-rules.md.
+// Takes a call from a standby to its primary. See "Two sites" in bindings/BEHAVIOR.md.
 
 import (
 	"context"

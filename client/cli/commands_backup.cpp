@@ -282,12 +282,12 @@ void add_backup_destination(CLI::App& command, const char* name, Options& option
 CLI::Option* add_backup_keep(CLI::App& command, Options& options) {
   return command
       .add_option("--keep", options.backup.keep,
-                  "Remove the files that none of these rules keeps, as in "
+                  "Keep only the files of this retention, as in "
                   "last=8,hours=48,daily=7,weekly=5,monthly=12")
       ->envname("KVSTORE_BACKUP_KEEP")
       ->check(
           [](const std::string& text) { return backup::parse_retention(text).status().message(); })
-      ->type_name("RULES");
+      ->type_name("LIST");
 }
 
 void add_backup_run_command(CLI::App& group, Options& options) {
@@ -310,7 +310,7 @@ void add_backup_run_command(CLI::App& group, Options& options) {
   add_backup_keep(run, options);
   add_backup_key(run, options);
   run.add_option("--name", given.name,
-                 "Name of the backup; further agents with this name wait as standbys")
+                 "Name of the backup; further agents with this name wait to take over")
       ->check(check_backup_name)
       ->default_str(given.name)
       ->type_name("NAME");

@@ -92,7 +92,7 @@ void print_top(const Json& report, size_t rows_max, Io& io) {
   const TopColumn time{"TIME MS/S", "time_ms_per_s", top_rate};
   const TopColumn refused{"REFUSED/S", "refused_per_s", top_rate};
   if (field_objects(report, "users").empty()) {
-    io.out << "No requests in the last five seconds.\n";
+    io.out << "No requests in the last five seconds. For another keyspace, pass --keyspace.\n";
     separator = "\n";
   }
   print("Users", "users", {user, calls, bytes, time, refused});

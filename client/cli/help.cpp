@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "command.hpp"
+#include "help_notes.hpp"
 #include "host/spelling.hpp"
 
 namespace kvstore::cli {
@@ -171,6 +172,7 @@ void add_examples(CLI::App& app, const std::string& path) {
       if ((example + " ").starts_with(name))
         lines += std::string("Example: ") + kProgram + " " + example + "\n";
     }
+    lines += notes_of(path + command->get_name());
     command->footer(lines + "\n" + command->get_footer());
     add_examples(*command, name);
   }

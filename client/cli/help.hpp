@@ -7,7 +7,8 @@
 
 namespace kvstore::cli {
 
-// Adds examples to the help of all commands below `app`.  `path` is its name and a space, if any.
+// Adds examples and notes to the help of all commands below `app`.  `path` is its name and a space,
+// if any.
 void add_examples(CLI::App& app, const std::string& path = "");
 
 // Returns "; did you mean 'X'?" if `word` resembles a command or an option of `app`, or else "".

@@ -1,5 +1,5 @@
 // Pins a client to one cluster id, which only a planned switch changes.  See "Two sites" in
-// docs/client-rules.md.
+// bindings/BEHAVIOR.md.
 #pragma once
 
 #include <atomic>

@@ -173,7 +173,7 @@ Supervisor::Advice Controller::advice() const {
           .reverted = fmt::format("remove it, empty its data directory and add it again{}",
                                   wire::kHowToEmpty),
           .lost_quorum =
-              "'Recovering from a lost quorum' in docs/disaster-recovery.md, which uses "
+              "'Recovering from a lost quorum' in docs/operate/recovery.md, which uses "
               "'kvstore-client cluster recover'"};
 }
 

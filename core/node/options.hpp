@@ -1,4 +1,4 @@
-// Tunables of a node; the config file's keys and defaults are in docs/configuration.md.
+// Tunables of a node; the config file's keys and defaults are in docs/reference/settings.md.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// The settings that docs/configuration.md describes as load.*.
+// The settings that docs/reference/settings.md describes as load.*.
 #pragma once
 
 #include <atomic>

@@ -51,7 +51,7 @@ struct MasterKeys {
   seal::KeyPtr restore_key;
 };
 
-// docs/configuration.md describes the keys `auth.*`.
+// docs/reference/settings.md describes the keys `auth.*`.
 struct AuthOptions {
   bool required = false;
   // In a keyspace other than `default`: the mode of its first rules.  It serves nothing before

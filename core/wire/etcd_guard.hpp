@@ -7,6 +7,6 @@ inline constexpr const char* kEtcdGuardName = "member";
 inline constexpr const char* kEtcdGuardText =
     "This directory belongs to kvstore. etcd cannot read it, and would start without any keys.\n"
     "This file prevents that, so keep it. To return to etcd, see 'In place' or 'The way back' in "
-    "docs/from-etcd.md.\n";
+    "docs/operate/from-etcd.md.\n";
 
 }  // namespace kvstore::wire

@@ -1,9 +1,9 @@
-# Three members with TLS, users and a continuous backup. It needs the operator: see docs/kubernetes.md.
+# Three members with TLS, users and a continuous backup. It needs the operator: see docs/operate/kubernetes.md.
 apiVersion: kvstore.internal/v1alpha1
 kind: KvstoreCluster
 metadata: {name: kv}
 spec:
-  image: localhost/kvstore:0.2.0
+  image: localhost/kvstore:0.3.0
 ---
 apiVersion: kvstore.internal/v1alpha1
 kind: KvstoreBackup

@@ -21,7 +21,8 @@ struct Program {
 // - 1: failed to start, or stopped because of an error.
 // - 2: usage or configuration error.
 //
-// SIGHUP reloads the configuration. docs/configuration.md lists the keys that take effect.
+// SIGHUP reloads the configuration. docs/reference/configuration.md lists the keys that take
+// effect.
 int run_daemon(const std::vector<std::string>& arguments, const Program& which = {});
 
 }  // namespace kvstore::host

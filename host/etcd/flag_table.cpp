@@ -140,7 +140,7 @@ constexpr FlagGroup kFlagGroups[] = {
     {kRefused, "enable-v2?=false enable-v2v3 proxy=off",
      "kvstore has no v2 API; remove the flag if no client needs it"},
     {kRefused, "force-new-cluster?=false",
-     "follow 'Recovering from a lost quorum' in docs/disaster-recovery.md"},
+     "follow 'Recovering from a lost quorum' in docs/operate/recovery.md"},
     {kRefused, "tls-max-version=TLS1.3", "TLS 1.3 cannot be turned off; remove the flag"},
     {kRefused, "peer-client-cert-file peer-client-key-file",
      "use one --peer-cert-file for both serverAuth and clientAuth"},
@@ -193,7 +193,7 @@ const FlagSpec* find_flag(std::string_view name) {
 std::string help_text() {
   return "kvstore-etcd: a kvstore node that takes etcd's flags\nUsage: kvstore-etcd [FLAGS]\n\n"
          "Each flag of etcd is also a variable: --data-dir is ETCD_DATA_DIR. The two must agree.\n"
-         "docs/from-etcd.md explains how to move the data, and what differs from etcd.\n" +
+         "docs/operate/from-etcd.md explains how to move the data, and what differs from etcd.\n" +
          help_section("Options", kUsed) + help_section("Options of kvstore-server", kForwarded) +
          help_section("Refused options", kRefused) +
          help_section("Options without effect", kIgnored);

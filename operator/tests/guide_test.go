@@ -28,7 +28,7 @@ func (s site) follow(page, heading string) string {
 
 // It needs the guests, for kubectl exec.
 func TestGuide(t *testing.T) {
-	const page = "docs/kubernetes.md"
+	const page = "docs/operate/kubernetes.md"
 	s := site{T: t, namespace: "default", name: "kv"}
 	s.follow(page, "Start a cluster")
 	s.healthy()
@@ -62,7 +62,7 @@ func TestGuide(t *testing.T) {
 
 // It needs the guests too.
 func TestGuideForChart(t *testing.T) {
-	const page = "docs/kubernetes-chart.md"
+	const page = "docs/operate/kubernetes-chart.md"
 	s := newNamespace(t)
 	s.run("", "kubectl", "config", "set-context", "--current", "--namespace="+s.namespace)
 	work := t.TempDir()
@@ -80,7 +80,7 @@ func TestGuideForChart(t *testing.T) {
 
 // It runs alone, because it installs the definitions.
 func TestPlatformPage(t *testing.T) {
-	const page = "docs/kubernetes-platform.md"
+	const page = "docs/operate/kubernetes-platform.md"
 	s := site{T: t, name: "kv"}.sibling("team")
 	s.follow(page, "Install for some namespaces")
 	defer site{T: t, namespace: "kvstore-system"}.helm("uninstall", "kvstore-operator")

@@ -25,7 +25,7 @@ set(ui ${CMAKE_CURRENT_SOURCE_DIR}/ui)
 file(GLOB_RECURSE ui_files CONFIGURE_DEPENDS RELATIVE ${ui} ${ui}/*)
 list(FILTER ui_files EXCLUDE REGEX "(^|/)([.#]|README[.]md$)|~$")
 file(RELATIVE_PATH docs ${ui} ${PROJECT_SOURCE_DIR}/docs)
-list(APPEND ui_files ${docs}/operations.md)
+list(APPEND ui_files ${docs}/reference/runbook.md ${docs}/operate/cluster.md)
 list(TRANSFORM ui_files PREPEND ${ui}/ OUTPUT_VARIABLE ui_paths)
 set(embed ${CMAKE_CURRENT_SOURCE_DIR}/console/embed.cmake)
 add_custom_command(OUTPUT embedded.cpp DEPENDS ${embed} ${ui_paths} VERBATIM

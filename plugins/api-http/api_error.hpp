@@ -1,4 +1,5 @@
-// Errors returned to clients: their HTTP status and JSON format. docs/http-api.md lists the codes.
+// Errors returned to clients: their HTTP status and JSON format. docs/reference/errors.md lists the
+// codes.
 #pragma once
 
 #include <cstdint>

@@ -40,7 +40,7 @@ const char kConfigSchema[] = R"json({
       "description": "Maximum number of concurrent administrative requests. Further requests receive 429. Capped at 1/16 of max_connections."},
     "max_watches": {"type": "integer", "minimum": 1, "maximum": 65536, "default": 2048,
       "x-descriptors": 1,
-      "description": "Maximum number of concurrent watches. Further watches receive 429. Watches do not count towards max_connections."},
+      "description": "Maximum number of concurrent watches. Further watches receive 429. Watches do not count toward max_connections."},
     "max_key_bytes": {"type": "integer", "minimum": 1, "maximum": 8192,
       "description": "A lower limit for keys than limits.key_bytes_max."},
     "max_value_bytes": {"type": "integer", "minimum": 1, "maximum": 1073741824,

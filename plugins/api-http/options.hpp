@@ -13,7 +13,7 @@ namespace kvstore::http {
 
 using net::kNsPerMs;
 
-// Every member is documented in the schema (options.cpp) and in docs/http-api.md.
+// Every member is documented in the schema (options.cpp) and in docs/reference/plugin-options.md.
 struct Config : net::ServerOptions {
   uint64_t threads;
   uint64_t max_data_requests;

@@ -16,22 +16,28 @@ const char kConfigSchema[] = R"({
   "properties": {
     "batch_bytes_max": {"type": "integer", "minimum": 4096, "maximum": 4194304, "default": 1048576,
       "description": "Approximate maximum size of a frame of batched messages."},
-    "connect_timeout_ms": {"type": "integer", "minimum": 10, "maximum": 60000, "default": 1000},
+    "connect_timeout_ms": {"type": "integer", "minimum": 10, "maximum": 60000, "default": 1000,
+      "description": "Time allowed to connect to each resolved address."},
     "handshake_timeout_ms": {"type": "integer", "minimum": 10, "maximum": 60000, "default": 2000,
       "description": "Time allowed for the handshake before the connection is closed."},
     "hello_timeout_ms": {"type": "integer", "minimum": 10, "maximum": 60000,
       "description": "The former name of handshake_timeout_ms, which it overrides."},
     "dead_peer_timeout_ms": {"type": "integer", "minimum": 1000, "maximum": 600000, "default": 5000,
       "description": "A peer that acknowledges nothing for this long is disconnected."},
-    "backoff_min_ms": {"type": "integer", "minimum": 1, "maximum": 60000, "default": 50},
-    "backoff_max_ms": {"type": "integer", "minimum": 1, "maximum": 60000, "default": 1000},
+    "backoff_min_ms": {"type": "integer", "minimum": 1, "maximum": 60000, "default": 50,
+      "description": "First delay between connection attempts. It doubles each time, with jitter."},
+    "backoff_max_ms": {"type": "integer", "minimum": 1, "maximum": 60000, "default": 1000,
+      "description": "Longest delay between connection attempts."},
     "stream_idle_timeout_ms": {"type": "integer", "minimum": 100, "maximum": 3600000,
       "default": 60000,
       "description": "An incoming stream that is idle for this long is aborted."},
     "incoming_connections_max": {"type": "integer", "minimum": 4, "maximum": 4096, "default": 512,
-      "x-descriptors": 1},
-    "incoming_streams_max": {"type": "integer", "minimum": 1, "maximum": 64, "default": 4},
-    "peers_max": {"type": "integer", "minimum": 1, "maximum": 256, "default": 128}
+      "x-descriptors": 1,
+      "description": "Each peer uses three connections, and each stream one. Unknown peers also count. The default is enough for 64 members."},
+    "incoming_streams_max": {"type": "integer", "minimum": 1, "maximum": 64, "default": 4,
+      "description": "Maximum number of incoming streams. Further ones are rejected with BUSY."},
+    "peers_max": {"type": "integer", "minimum": 1, "maximum": 256, "default": 128,
+      "description": "Maximum number of peers."}
   }
 })";
 

@@ -98,7 +98,7 @@ def test_idle_cluster_and_metrics():
 
         text = urllib.request.urlopen(f"http://{address}/metrics", timeout=TIMEOUT).read().decode()
         metrics = dict(line.split('{name="n1"} ') for line in text.splitlines() if line[0] != "#")
-        guide = (ROOT / "docs/backup.md").read_text()
+        guide = (ROOT / "docs/reference/backups.md").read_text()
         metrics["kvstore_backup_failing"] = None  # only with --all-keyspaces
         equal(set(metrics), {row.split("`")[1] for row in guide.splitlines() if row.startswith("| `kvstore_")})
         alerts = (ROOT / "deploy/alerts.yml").read_text()

@@ -1,14 +1,18 @@
 """Goal: no command in the documentation is untested, and no page, alert or health check is left out.
+The manual stays short, and its generated pages are current.
 
 Method: compares the text of the pages with the tests, the alert rules, the source and --help.
 """
 import functools
+import os
 import re
 import subprocess
+from pathlib import Path
 
 from harness.blocks import ROOT, blocks_of, pages
 from page import BUILD
 
+GUIDES = {"start", "develop", "operate"}
 SHELLS = {"bash", "sh", "shell", "console", "zsh"}
 COMMAND = re.compile(r"^\s*(\$ |sudo |curl |kvstore-\w+ |etcdctl |systemctl |scripts/)", re.M)
 
@@ -78,42 +82,49 @@ def unknown_words(program, *words):
 def test_commands_in_sentences_exist():
     commands = [(page, command) for page in pages()
                 for command in re.findall(r"`(kvstore-(?:client|server) [^`]*)`", prose(page))]
-    table = read("docs/from-consul.md").split("| `consul` | `kvstore-client` |")[1].split("\n\n")[0]
-    commands += [("docs/from-consul.md", "kvstore-client " + command) for row in table.splitlines()[1:]
+    table = read("docs/operate/from-consul.md").split("| `consul` | `kvstore-client` |")[1].split("\n\n")[0]
+    commands += [("docs/operate/from-consul.md", "kvstore-client " + command) for row in table.splitlines()[1:]
                  for command in re.findall(r"`([^`]*)`", row.split("|")[2])]
     assert len(commands) > 30
     require_none(f"{page}: '{command}' has the unknown word {word}" for page, command in commands
                  for word in unknown_words(*command.split()))
 
 
+def links_of(page):
+    """Returns the files that a page links to, relative to the top of the tree."""
+    return {os.path.normpath(Path(page).parent / target) for target in re.findall(r"\]\(([^):#]+)[)#]", prose(page))}
+
+
 def test_every_page_is_listed():
-    assert re.search(r"\]\(\.\./README\.md#documentation\)", read("docs/README.md")), "docs/README.md leads to no index"
-    for page in pages():
-        name = page.split("/")[-1]
-        if not page.startswith("docs/") or name == "README.md":
-            continue
-        assert f"]({page})" in read("README.md"), f"README.md does not list {name}"
+    def index_of(page):
+        folder = Path(page).parent
+        if page.endswith("/README.md"):
+            return "docs/README.md"
+        return "README.md" if folder.name in GUIDES else f"{folder}/README.md"
+
+    manual = [page for page in pages() if page.count("/") == 2 and "/images/" not in page]
+    require_none(f"{index_of(page)} does not list {page}" for page in manual if page not in links_of(index_of(page)))
 
 
 def runbook(chapter):
-    """Returns the names of the sections of a chapter of operations.md."""
-    text = prose("docs/operations.md").split(f"\n## {chapter}\n")[1].split("\n## ")[0]
+    """Returns the names of the sections of a chapter of runbook.md."""
+    text = prose("docs/reference/runbook.md").split(f"\n## {chapter}\n")[1].split("\n## ")[0]
     return {section.split("\n")[0].strip("`") for section in text.split("\n### ")[1:]}
 
 
 def test_alerts():
     rules = dict(rule.split("\n", 1) for rule in read("deploy/alerts.yml").split("- alert: ")[1:])
-    require_none(f"{name} is only in one of alerts.yml and operations.md"
+    require_none(f"{name} is only in one of alerts.yml and runbook.md"
                  for name in rules.keys() ^ runbook("Alerts"))
     require_none(f"{name} does not name its section in the annotation 'runbook'"
                  for name, rule in rules.items()
-                 if not re.search(rf"runbook: docs/operations\.md#{name.lower()}$", rule, re.M))
+                 if not re.search(rf"runbook: docs/reference/runbook\.md#{name.lower()}$", rule, re.M))
 
 
 def test_health_checks():
     checks = {*re.findall(r'\breport\("(\w+)"', read("core/node/status/health.cpp") + read("core/controller/controller.cpp")),
               *re.findall(r'\["checks"\]\["(\w+)"\] =', read("core/runtime/engine/engine_control.cpp"))}
-    require_none(f"{name} is only in one of the source and operations.md"
+    require_none(f"{name} is only in one of the source and runbook.md"
                  for name in checks ^ runbook("Health checks"))
 
 
@@ -127,3 +138,25 @@ def test_translation():
     english, chinese = parts("README.md"), parts("README_zh.md")
     require_none(f"the {kind} differ" for kind in english if english[kind] != chinese[kind])
     assert [text for words, text in english["blocks"] if words == ["bash"]] == FIRST_COMMANDS
+
+
+def test_generated_pages_are_current():
+    subprocess.run([ROOT / "scripts/make-reference", "--check"], check=True, env=os.environ | {"KVS_BUILD": str(BUILD)})
+
+
+def test_the_manual_is_short():
+    words = {page: len(read(page).split()) for page in pages()
+             if page.startswith("docs/") and not read(page).startswith("<!-- Generated")}
+    assert sum(words.values()) <= 40_000, sum(words.values())
+    guides = sum(count for page, count in words.items() if Path(page).parent.name in GUIDES)
+    assert 0 < guides <= 20_000, guides
+
+
+def test_users_need_no_source():
+    require_none(f"{page} links to {target}" for page in pages() if "/internals/" not in page
+                 for target in links_of(page) if target.endswith((".cpp", ".hpp")))
+
+
+def test_spelling_is_american():
+    british = re.compile(r"\b(?:behaviour|colour|honour|licence|grey|towards|cancell(?:ed|ing)|\w+(?:[ao]l|[nr])is(?:ed|ing|ation))\w*", re.I)
+    require_none(f"{page} has '{word}'" for page in pages() for word in british.findall(re.sub(r"`[^`]*`", "", prose(page))))

@@ -1,4 +1,4 @@
-"""Goal: docs/troubleshooting.md quotes real messages, word for word.
+"""Goal: docs/reference/troubleshooting.md quotes real messages, word for word.
 
 Method: provoke.sh causes the errors on real nodes.  The few that need a race, an overload or another
 version are looked up in the source.
@@ -30,7 +30,7 @@ def source_of(message):
 def test_are_real():
     script = (ROOT / "tests/docs/provoke.sh").read_text()
     output = run_text("provoke.sh", f"```bash run\n{script}```\n")
-    quoted = [line for block in blocks_of((ROOT / "docs/troubleshooting.md").read_text())
+    quoted = [line for block in blocks_of((ROOT / "docs/reference/troubleshooting.md").read_text())
               if block.words == ["text"] for line in block.text.splitlines()]
     assert len(quoted) > 40
     wrong = [line for line in quoted

@@ -1,4 +1,4 @@
-# Causes the errors that docs/troubleshooting.md quotes.  It runs like a block of a page.
+# Causes the errors that docs/reference/troubleshooting.md quotes.  It runs like a block of a page.
 # shellcheck shell=bash
 client() { kvstore-client "$@" || true; }
 server() { timeout "$KVS_PATIENCE" kvstore-server --set log_level=error "$@" || true; }

@@ -1,4 +1,4 @@
-"""Goal: "Turn auth on" and "If root's credentials are lost" in docs/security.md work.
+"""Goal: "Turn auth on" and "If root's credentials are lost" in the pages on security work.
 
 Method: follows their steps on a real node.
 """

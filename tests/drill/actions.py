@@ -25,7 +25,7 @@ def create(cluster, name, replicas):
 
 def delete(cluster, name):
     if cluster.peers.cut_off:
-        return False  # it might go on serving there: see "Known limitations" in docs/keyspaces.md
+        return False  # it might go on serving there: see "Known limitations" in docs/reference/keyspaces.md
     cluster.ledgers.pop(name, None)
     return cluster.command("keyspace", "delete", name, "--force").returncode in DONE_OR_ABSENT
 

@@ -48,7 +48,7 @@ def set_up(cluster):
 
 @contextlib.contextmanager
 def backup_agent(cluster):
-    """Runs an agent as docs/backup.md shows it, and restores its backup at the end."""
+    """Runs an agent as docs/operate/backup.md shows it, and restores its backup at the end."""
     with cluster.scratch() as folder:
         agent = Agent(cluster, folder, *scope(cluster, "default"), changes="10s").start()
         try:

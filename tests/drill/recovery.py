@@ -1,4 +1,4 @@
-"""Ends all faults, and follows docs/keyspaces.md and docs/disaster-recovery.md back to health."""
+"""Ends all faults, and follows docs/operate/keyspaces.md and docs/operate/recovery.md back to health."""
 import contextlib
 import json
 import re
@@ -34,7 +34,7 @@ def free_disks(cluster):
     may_be_full = any(ledger.bulk_bytes > MODEST_BYTES for ledger in cluster.ledgers.values())
     for name, ledger in cluster.ledgers.items():
         if may_be_full and must_keep_history(ledger):
-            continue  # on a full disk, its own deletes would shorten that history (docs/sizing.md)
+            continue  # on a full disk, its own deletes would shorten that history (docs/reference/disk.md)
         if cluster.features.small_disks and ledger.bulk_bytes and ledger.survivors is None:
             cluster.insist("--keyspace", name, "delete", "--prefix", BULK_PREFIX,
                            f"--timeout={stretched(CLIENT_TIMEOUT_SECONDS):.0f}s", promise=9, codes=DONE_OR_ABSENT)

@@ -1,4 +1,4 @@
-"""Standbys of `default`, operated as in docs/datacenters.md.
+"""Standbys of `default`, operated as in docs/operate/standby.md.
 
 A site is a list of nodes.  Site 0 is the cluster, which is the primary between the steps.
 """

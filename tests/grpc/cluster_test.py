@@ -1,4 +1,4 @@
-"""Goal: operators can manage a cluster with etcdctl, and move to it as docs/from-etcd.md says.
+"""Goal: operators can manage a cluster with etcdctl, and move to it as docs/operate/from-etcd.md says.
 
 Method: etcdctl against real servers, and direct calls for what etcdctl 3.4 cannot send.
 """

@@ -1,6 +1,6 @@
 """Goal: recovery from a lost quorum keeps all writes in the survivor's log, with every log engine.
 
-Method: kills all nodes of a real cluster, and follows docs/disaster-recovery.md with one of them.
+Method: kills all nodes of a real cluster, and follows docs/reference/recovery.md with one of them.
 """
 import json
 import shutil

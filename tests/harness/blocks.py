@@ -48,7 +48,7 @@ def _pattern(line, any_numbers):
     pattern = ""
     for part in re.split(rf"( *\.\.\. *|\s+|{_NUMBER})", line):
         if part.strip() == "...":
-            pattern += ".*"
+            pattern += ".*?"
         elif part.isspace():
             pattern += r"[ \t]+"
         elif any_numbers and re.fullmatch(_NUMBER, part):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Goal: the tutorial in docs/write-a-plugin.md works word for word, and installed links resolve.
+"""Goal: the tutorial in docs/develop/write-a-plugin.md works word for word, and installed links resolve.
 Method: takes its files and commands from the installed copy, and runs them in an empty folder.
 Only the ports are replaced.
 
@@ -15,7 +15,7 @@ import tempfile
 from pathlib import Path
 
 prefix = Path(sys.argv[1])
-guide = (prefix / "share/doc/kvstore-server" / "docs/write-a-plugin.md").read_text()
+guide = (prefix / "share/doc/kvstore-server" / "docs/develop/write-a-plugin.md").read_text()
 tutorial = guide.split("\n## ")[1]
 
 

@@ -1,6 +1,6 @@
 """Goal: a backup of any keyspace becomes a keyspace of a running cluster.
 
-Method: the commands of docs/keyspaces.md and docs/disaster-recovery.md, against real servers.
+Method: the commands of docs/operate/keyspaces.md and docs/operate/recovery.md, against real servers.
 """
 import json
 import os

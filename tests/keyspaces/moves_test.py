@@ -1,6 +1,6 @@
 """Goal: replicas move without losing a write, and the client follows them.
 
-Method: the commands of docs/keyspaces.md, against real servers.
+Method: the commands of docs/operate/keyspaces.md, against real servers.
 """
 import collections
 import json
@@ -72,7 +72,7 @@ def test_a_keyspace_without_a_quorum_says_so():
         first = cluster[0]
         create(first, "events", nodes=["node3", "node1"])
         cluster[2].kill()
-        wait_for("the advice", lambda: b"docs/keyspaces.md" in first.http("GET", "/api/v1/keyspaces/events/health")[1])
+        wait_for("the advice", lambda: b"docs/operate/recovery.md" in first.http("GET", "/api/v1/keyspaces/events/health")[1])
         assert "events has no leader" in client(first, "keyspace", "move", "events", "node3")
 
 

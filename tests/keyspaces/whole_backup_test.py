@@ -1,6 +1,6 @@
 """Goal: one snapshot or backup has all keyspaces, and one command restores them.
 
-Method: the commands of docs/backup.md with --all-keyspaces, against real servers.
+Method: the commands of docs/operate/backup.md with --all-keyspaces, against real servers.
 """
 import json
 import shutil

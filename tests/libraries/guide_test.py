@@ -1,4 +1,4 @@
-"""Goal: the patterns of docs/applications.md and the snippets of the READMEs work.
+"""Goal: the patterns of docs/develop/applications.md and the snippets of the READMEs work.
 
 Method: runs each one, changes a setting or revokes its lease, and reads what it prints.
 """
@@ -10,7 +10,7 @@ from languages import build, environment
 
 
 def check(language):
-    settings, lock, election, registration = code_in("docs/applications.md", language)
+    settings, lock, election, registration = code_in("docs/develop/applications.md", language)
     with Cluster() as cluster:
         node = cluster[0]
 

@@ -1,4 +1,4 @@
-"""Goal: all libraries follow docs/client-rules.md.
+"""Goal: all libraries follow bindings/BEHAVIOR.md.
 
 Method: runs scenarios.toml on real servers behind faulty proxies, with a list of their addresses and
 with that of a load balancer.  KVS_SCENARIO selects scenarios.

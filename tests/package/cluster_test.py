@@ -1,4 +1,4 @@
-"""Goal: docs/install.md leads to a secured cluster with backups, and docs/upgrade.md keeps it serving.
+"""Goal: docs/start/install.md leads to a secured cluster with backups, and docs/operate/upgrade.md keeps it serving.
 
 Method: runs both pages on a workstation with three booted machines.  A client writes during the
 upgrade, the rollback and the change of the engine.
@@ -23,13 +23,17 @@ trap 'touch done' EXIT
 
 def test_install_and_upgrade():
     with network(3) as (workstation, *machines):
-        follow("docs/install.md", __file__, workstation.run)
+        follow("docs/start/install.md", __file__, workstation.run)
 
         workstation.run(f"mkdir old && cp '{package('server')}' '{package('client')}' old")
         for name in ("server", "client"):
             higher_version(name, workstation.dir / "new")
-        follow("docs/upgrade.md", __file__,
-               lambda script: workstation.run(f"{WRITER}\n{script}\ntouch done\nwait $writer"))
+        follow("docs/operate/upgrade.md", __file__,
+               lambda script: workstation.run(f"{WRITER}\n{script}\ntouch done\nwait $writer"),
+               then="docs/operate/storage-engines.md")
+        get = "curl -fsS --retry 5 --cacert certs/root/ca.crt --cert certs/root/client.crt --key certs/root/client.key"
+        assert "storage-sqlite" in workstation.run(f"{get} https://node3:8081/api/v1/cluster/status")
+        assert '"agree":true' in workstation.run(f"{get} https://node3:8081/api/v1/admin/hash")
 
         keys = workstation.run("kvstore-client --tls certs/root --server https://node3:8081 "
                                "list --all --keys-only --prefix written/")

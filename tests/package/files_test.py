@@ -53,4 +53,4 @@ def test_debug_symbols_match_the_program():
 def test_install_from_source():
     with tempfile.TemporaryDirectory(prefix="kvs-files.") as folder:
         Path(folder, "build").symlink_to(BUILD.resolve())
-        follow("docs/install.md", __file__, lambda script: shell(f"HOME={folder}\n{script}", cwd=folder))
+        follow("docs/start/install.md", __file__, lambda script: shell(f"HOME={folder}\n{script}", cwd=folder))

@@ -1,4 +1,4 @@
-"""Goal: the image is reproducible, and the commands in docs/install.md start nodes from it.
+"""Goal: the image is reproducible, and the commands in docs/start/install.md start nodes from it.
 
 Method: builds the image, and runs the page with bin/docker in place of a container engine.
 """
@@ -38,7 +38,7 @@ def test_runs_one_node_and_three():
             return run_containers(Workstation(Path(folder)), rest + UNKNOWN_HOST_IS_REFUSED)
 
         try:
-            follow("docs/install.md", __file__, run)
+            follow("docs/start/install.md", __file__, run)
         finally:
             for log in Path(folder).glob("*.log"):
                 print(f"--- {log}\n{log.read_text()[-2000:]}")

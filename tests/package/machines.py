@@ -44,9 +44,12 @@ def shell(script, ok=True, prefix=(), **arguments):
     return text
 
 
-def follow(page, test, run, section=""):
-    """Passes the page's blocks for the file `test` to `run` as one script, and checks the output."""
-    text = (ROOT / page).read_text()
+def follow(page, test, run, section="", then=None):
+    """Passes the blocks for the file `test` to `run` as one script, and checks the output.
+
+    They are those of `page`, and of the page `then`.
+    """
+    text = "".join((ROOT / each).read_text() for each in (page, then) if each)
     text = text[text.index(section):].split("\n## ")[0] if section else text
     script, shown, mine = "", [], False
     for block in blocks_of(text):

@@ -1,7 +1,7 @@
 """Goal: the packages work on a minimal Debian, from the installation to the purge.
 
 Method: boots one machine with systemd.  The steps share it, because booting and installing take most
-of the time.  The first and the last step are commands from docs/install.md.
+of the time.  The first and the last step are commands from docs/start/install.md.
 """
 import json
 import re
@@ -10,7 +10,7 @@ import shutil
 from harness import ROOT, equal
 from machines import PACKAGES, follow, higher_version, network, package
 
-PAGE = "docs/install.md"
+PAGE = "docs/start/install.md"
 CONFIG = "/etc/kvstore/kvstore.json"
 CLIENT = "kvstore-client --timeout 60s"
 

@@ -13,7 +13,7 @@ from interface_list import FOLDER, from_text, list_interface, to_text
 
 RECORDS = sorted((FOLDER / "interfaces").glob("*.txt"))
 
-# Patterns for "SUBJECT | ITEM" that may be gone, with the reasons.  docs/upgrade.md names each.
+# Patterns for "SUBJECT | ITEM" that may be gone, with the reasons.  docs/reference/versions.md names each.
 EXCEPTIONS = {
     r"metric kvstore_http_parked_(requests|requests_limit|total) \| .*":
         "no request holds a thread, so none is parked; kvstore_http_requests_open counts them",

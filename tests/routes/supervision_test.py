@@ -100,5 +100,5 @@ def test_a_node_with_peers_does_not_advise_a_second_cluster():
         cluster[0].stop()
         node = cluster.make_node("--peers", cluster[0].raft_address)
         node.start()
-        wait_for("the advice", lambda: b"disaster-recovery" in node.http("GET", "/health")[1])
+        wait_for("the advice", lambda: b"docs/operate/recovery.md" in node.http("GET", "/health")[1])
         assert b"--bootstrap" not in node.http("GET", "/health")[1]

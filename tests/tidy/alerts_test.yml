@@ -24,7 +24,7 @@ tests:
             exp_annotations:
               summary: Prometheus cannot scrape b
               action: Start the node. If it shut itself down, its log gives the reason.
-              runbook: docs/operations.md#kvstorenodedown
+              runbook: docs/reference/runbook.md#kvstorenodedown
       - eval_time: 5m
         alertname: KvstorePeerDown
         exp_alerts:
@@ -32,7 +32,7 @@ tests:
             exp_annotations:
               summary: node2 (0b) is not responding to the leader a
               action: Find the member with kvstore-client cluster-status. Start it, or remove it permanently.
-              runbook: docs/operations.md#kvstorepeerdown
+              runbook: docs/reference/runbook.md#kvstorepeerdown
       - {eval_time: 5m, alertname: KvstoreAllDown, exp_alerts: []}
   - name: one keyspace is lost, another has had an election
     interval: 15s
@@ -48,7 +48,7 @@ tests:
             exp_annotations:
               summary: the keyspace events has no leader and cannot serve writes or linearizable reads
               action: Run kvstore-client cluster-status, which names the cause and the remedy.
-              runbook: docs/operations.md#kvstorekeyspaceunavailable
+              runbook: docs/reference/runbook.md#kvstorekeyspaceunavailable
   - name: one node is cut off, another has caught up again
     interval: 15s
     input_series:
@@ -63,7 +63,7 @@ tests:
             exp_annotations:
               summary: a may serve data that is 2m 0s old
               action: Check its link to the leader, and its disk. Send its clients to another node meanwhile.
-              runbook: docs/operations.md#kvstorestatestale
+              runbook: docs/reference/runbook.md#kvstorestatestale
   - name: all nodes are dead
     interval: 15s
     input_series:
@@ -77,7 +77,7 @@ tests:
             exp_annotations:
               summary: Prometheus cannot scrape any kvstore node
               action: Check the machines and the network, then each node's log.
-              runbook: docs/operations.md#kvstorealldown
+              runbook: docs/reference/runbook.md#kvstorealldown
   - name: certificates have 6, 29 and 31 days left; one reload fails once, and one keeps failing
     interval: 1m
     input_series:
@@ -98,12 +98,12 @@ tests:
             exp_annotations:
               summary: node.crt on a expires in less than 30 days
               action: &renew Run kvstore-client cert renew, or cert rotate-ca for a CA, and copy the files to the node. It needs no restart.
-              runbook: docs/operations.md#kvstorecertificateexpiressoon
+              runbook: docs/reference/runbook.md#kvstorecertificateexpiressoon
           - exp_labels: {severity: warning, instance: b, file: ca.crt}
             exp_annotations:
               summary: ca.crt on b expires in less than 30 days
               action: *renew
-              runbook: docs/operations.md#kvstorecertificateexpiressoon
+              runbook: docs/reference/runbook.md#kvstorecertificateexpiressoon
       - eval_time: 30m
         alertname: KvstoreCertificateExpiresVerySoon
         exp_alerts:
@@ -111,7 +111,7 @@ tests:
             exp_annotations:
               summary: node.crt on a expires in less than 7 days; its connections will then fail
               action: *renew
-              runbook: docs/operations.md#kvstorecertificateexpiresverysoon
+              runbook: docs/reference/runbook.md#kvstorecertificateexpiresverysoon
       - eval_time: 30m
         alertname: KvstoreCertificateReloadFails
         exp_alerts:
@@ -119,7 +119,7 @@ tests:
             exp_annotations:
               summary: b cannot load its changed TLS files and still uses the old ones
               action: The node's log gives the reason. Repair the files before the node restarts.
-              runbook: docs/operations.md#kvstorecertificatereloadfails
+              runbook: docs/reference/runbook.md#kvstorecertificatereloadfails
   - name: audit records are lost, or the file cannot be written
     interval: 1m
     input_series:
@@ -135,12 +135,12 @@ tests:
             exp_annotations:
               summary: a has lost audit records or cannot write its audit file
               action: &audit The node's log gives the reason. Check the free space and the speed of the disk that holds audit.file.
-              runbook: docs/operations.md#kvstoreauditlogincomplete
+              runbook: docs/reference/runbook.md#kvstoreauditlogincomplete
           - exp_labels: {severity: critical, instance: c}
             exp_annotations:
               summary: c has lost audit records or cannot write its audit file
               action: *audit
-              runbook: docs/operations.md#kvstoreauditlogincomplete
+              runbook: docs/reference/runbook.md#kvstoreauditlogincomplete
   - name: one standby lags briefly, one has lost its mirror, and one mirror keeps copying bases
     interval: 1m
     input_series:
@@ -157,7 +157,7 @@ tests:
             exp_annotations:
               summary: lost (keyspace events) may lack the primary's writes of the last 10m 0s
               action: Run kvstore-client mirror status on this cluster, and read the mirror's log with journalctl -u kvstore-mirror.
-              runbook: docs/operations.md#kvstorestandbylags
+              runbook: docs/reference/runbook.md#kvstorestandbylags
       - eval_time: 60m
         alertname: KvstoreMirrorRepeatsBases
         exp_alerts:
@@ -165,7 +165,7 @@ tests:
             exp_annotations:
               summary: the mirror on often has begun 3 full copies in 6 hours
               action: Its log gives the reason. If changes were compacted, raise history.bytes_max and history.keep_ms on the source.
-              runbook: docs/operations.md#kvstoremirrorrepeatsbases
+              runbook: docs/reference/runbook.md#kvstoremirrorrepeatsbases
   - name: one backup is healthy and has a standby, one is stuck, and one has lost its agent
     interval: 1m
     input_series:

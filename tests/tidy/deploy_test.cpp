@@ -29,7 +29,7 @@ std::set<std::string> matches(const std::string& text, const char* pattern) {
 }
 
 std::string metric_tables() {
-  return read("host/METRICS.md") + read("docs/backup.md");
+  return read("host/METRICS.md") + read("docs/reference/backups.md");
 }
 
 // Name and type of every row.

@@ -1,4 +1,4 @@
-"""Failover and safe retries of one call.  docs/client-rules.md has the rules."""
+"""Failover and safe retries of one call.  bindings/BEHAVIOR.md has the rules."""
 import errno
 import json
 from copy import copy

@@ -59,7 +59,7 @@ def _is_loopback(host: str) -> bool:
 
 
 def path_of(name: str | Path) -> Path:
-    """Follows "Paths" in docs/input-formats.md, for variables that no shell has expanded."""
+    """Follows "Paths" in docs/reference/input-formats.md, for variables that no shell has expanded."""
     text = str(name).removesuffix("\r")
     return Path(name if Path(name).exists() else Path(text).expanduser() if text.startswith("~/") else text).absolute()
 

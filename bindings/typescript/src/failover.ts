@@ -1,4 +1,4 @@
-// Failover and safe retries of one call. docs/client-rules.md has the rules.
+// Failover and safe retries of one call. bindings/BEHAVIOR.md has the rules.
 import { type Call, isCheap, LOGIN, SHARED, transferMs, unavailable, WATCH } from "./call.js";
 import type { Caller } from "./caller.js";
 import { ConditionFailedError, KvstoreError, UnavailableError } from "./errors.js";

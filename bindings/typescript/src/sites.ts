@@ -1,4 +1,4 @@
-// Takes a call from a standby to its primary. See "Two sites" in docs/client-rules.md.
+// Takes a call from a standby to its primary. See "Two sites" in bindings/BEHAVIOR.md.
 import { type Call, unavailable } from "./call.js";
 import type { Caller } from "./caller.js";
 import { siteOf } from "./cluster.js";

@@ -403,7 +403,7 @@ std::string Survey::outage_of(const Keyspace& keyspace, const Membership& member
     } else if (state == "unreachable" && keyspace.replicas.size() == 1) {
       causes.push_back(
           fmt::format("{} does not respond: start it. It has the only replica: if it cannot run, "
-                      "see 'Salvaging a replica' in docs/keyspaces.md",
+                      "see 'Salvaging a replica' in docs/reference/recovery.md",
                       node));
     } else if (state == "unreachable" && !(serves && replica.leaving)) {
       causes.push_back(

@@ -115,7 +115,8 @@ Result<Survivors> choose_survivors(const RecoveryRequest& request, const Catalog
     return cannot_recover(
         *keyspace,
         "has no replica left: restore a backup with --as-keyspace, and repeat this with "
-        "--restore-on. If an old disk exists, see 'Salvaging a replica' in docs/keyspaces.md");
+        "--restore-on. If an old disk exists, see 'Salvaging a replica' in "
+        "docs/reference/recovery.md");
   }
   const auto chosen = request.from.empty()
                           ? survivors.begin()

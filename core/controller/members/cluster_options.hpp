@@ -1,4 +1,4 @@
-// How a node finds, forms and keeps its cluster.  docs/configuration.md has the config keys.
+// How a node finds, forms and keeps its cluster.  docs/reference/settings.md has the config keys.
 #pragma once
 
 #include <functional>

@@ -138,7 +138,7 @@ raft::NodeId ClusterRecovery::best_survivor(const Positions& found) const {
 Status ClusterRecovery::check_quorum_is_lost(const Request& request, const Positions& found) const {
   if (ctx_.applied().feature_level < kv::kRepairLevel) {
     return not_recovered(fmt::format(
-        "this command needs feature level {}: salvage a survivor as in docs/disaster-recovery.md",
+        "this command needs feature level {}: salvage a survivor as in docs/reference/recovery.md",
         kv::kRepairLevel));
   }
   const raft::Configuration& configuration = ctx_.raft().configuration();

@@ -70,7 +70,7 @@ void Formation::tick(uint64_t now_ms) {
                     // With peers, a cluster probably exists, and a second one must not replace it.
                     options_.peers.empty()
                         ? ", or start it with --bootstrap to create one"
-                        : ". If the cluster has lost its quorum, follow docs/disaster-recovery.md");
+                        : ". If the cluster has lost its quorum, follow docs/operate/recovery.md");
   }
   std::vector<std::string> silent;
   for (const std::string& address : options_.peers) {

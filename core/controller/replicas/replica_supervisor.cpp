@@ -34,8 +34,8 @@ Supervisor::Advice ReplicaSupervisor::advice() const {
   return {.removed = "this node's replica has left the keyspace",
           .reverted = "move its replica, also to this node, to build it again",
           .lost_quorum =
-              "the advice of 'kvstore-client cluster-status', or 'Recovering from failures' in "
-              "docs/keyspaces.md"};
+              "the advice of 'kvstore-client cluster-status', or 'Recovering a keyspace' in "
+              "docs/operate/recovery.md"};
 }
 
 // The configuration has only placeholders, see ReplicaInfo::member().

@@ -122,7 +122,7 @@ struct MirrorState {
   // Returns the cluster ids of the former primaries whose history this primary continues through
   // planned switches alone: that of `epoch` - 1, that of `epoch` - 2, and so on.
   Strings predecessors() const;
-  // Returns the value of X-Kvstore-Site; see docs/http-api.md.
+  // Returns the value of X-Kvstore-Site; see docs/reference/standbys.md.
   std::string site_text(bool with_predecessors) const;
 
   static void fields(auto& self, const auto& visit) {

@@ -1,4 +1,4 @@
-// The settings of the audit log.  docs/configuration.md describes them as audit.*.
+// The settings of the audit log.  docs/reference/settings.md describes them as audit.*.
 #pragma once
 
 #include <cstdint>

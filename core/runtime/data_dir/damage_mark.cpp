@@ -161,7 +161,7 @@ std::string rebuild_advice(const std::string& data_dir) {
   const std::string first =
       fs::exists(data_dir + "/replicas", ignored)
           ? "if this node has the only replica of a keyspace, try to salvage that first (see "
-            "'Recovering from failures' in docs/keyspaces.md); "
+            "'Salvaging a replica' in docs/reference/recovery.md); "
           : "";
   return fmt::format(
       "{}to rebuild the node from its peers, run 'kvstore-client data-dir set-aside {}', start it "

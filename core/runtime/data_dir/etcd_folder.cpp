@@ -26,7 +26,7 @@ Status check_not_of_etcd(const std::string& data_dir, bool allows_both) {
             fmt::format("{0} is a data directory of etcd, and was left unchanged. To migrate it, "
                         "run 'etcdctl snapshot save FILE' once, and stop all members. On each, "
                         "run 'kvstore-client snapshot restore FILE --data-dir {0} --set-aside'. "
-                        "See 'In place' in docs/from-etcd.md",
+                        "See 'In place' in docs/operate/from-etcd.md",
                         data_dir)};
   }
   if (allows_both) return Status();
@@ -34,7 +34,7 @@ Status check_not_of_etcd(const std::string& data_dir, bool allows_both) {
       Code::kIncompatible,
       fmt::format("{} has data of both etcd and kvstore, and was left unchanged. To continue "
                   "with kvstore's, start once with --set set_etcd_data_aside=true. To use etcd's, "
-                  "migrate again; see 'In place' in docs/from-etcd.md",
+                  "migrate again; see 'In place' in docs/operate/from-etcd.md",
                   data_dir)};
 }
 

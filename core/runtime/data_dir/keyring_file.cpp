@@ -58,13 +58,12 @@ Result<std::string> read_wrapped_keys(const std::string& path) {
 }
 
 Status encryption_differs(const std::string& data_dir, bool is_sealed) {
-  return {
-      Code::kIncompatible,
-      fmt::format(
-          "the data in {} is {}; or see 'Turning encryption on or off' in docs/configuration.md",
-          data_dir,
-          is_sealed ? "encrypted: set encryption.key to its master key"
-                    : "not encrypted: remove encryption.key")};
+  return {Code::kIncompatible,
+          fmt::format("the data in {} is {}; or see 'Turning encryption on or off' in "
+                      "docs/reference/security.md",
+                      data_dir,
+                      is_sealed ? "encrypted: set encryption.key to its master key"
+                                : "not encrypted: remove encryption.key")};
 }
 
 }  // namespace

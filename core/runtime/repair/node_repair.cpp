@@ -57,7 +57,7 @@ Result<std::optional<StandIn>> StandIn::prepare(ProcessOptions* options) {
   options->node.disk_reserve_bytes = 0;
   const std::string problem = fmt::format(
       "{} is damaged ({}). Its files stay unchanged until a majority of the other members replaces "
-      "them. If there is no such majority, follow docs/disaster-recovery.md",
+      "them. If there is no such majority, follow docs/operate/recovery.md",
       dir, *cause);
   KVS_LOG(kWarn, "repair", "{}", problem);
   announce_repair(damaged->id, problem, &options->cluster);

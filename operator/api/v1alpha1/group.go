@@ -32,7 +32,7 @@ func AddToScheme(scheme *runtime.Scheme) {
 	metav1.AddToGroupVersion(scheme, GroupVersion)
 }
 
-// The types of conditions. docs/kubernetes-resources.md explains them.
+// The types of conditions. docs/reference/kubernetes.md explains them.
 const (
 	Ready             = "Ready"
 	Available         = "Available"

@@ -1,4 +1,5 @@
-// Parses the JSON bodies of POST /txn, /batch and /writes. docs/http-api.md describes the fields.
+// Parses the JSON bodies of POST /txn, /batch and /writes. docs/reference/routes.md describes the
+// fields.
 #pragma once
 
 #include <cstdint>

@@ -16,7 +16,7 @@ export function spareVoters(members) {
   return voters.filter(responds).length - Math.floor(voters.length / 2) - 1;
 }
 
-// `kind` selects the texts. `section` is an anchor in docs/operations.md.
+// `kind` selects the texts. `section` is an anchor in docs/reference/runbook.md.
 function problem(node, kind, message, section = kind) {
   return { node, kind, message, section, remedy: t.remedies[kind] };
 }

@@ -1,4 +1,4 @@
-// Goal: the table of errors in docs/http-api.md is complete and right.
+// Goal: the table of errors in docs/reference/errors.md is complete and right.
 // Method: its codes are compared with those in the source and in VERBS.md; every row is triggered
 // over HTTP, once for each of its statuses.
 #include <filesystem>
@@ -52,7 +52,7 @@ Codes find_all(const std::string& text, const char* pattern) {
 }
 
 ErrorTable table_of_manual() {
-  const std::string text = text_of(source_dir() / "docs/http-api.md");
+  const std::string text = text_of(source_dir() / "docs/reference/errors.md");
   const std::regex row(R"(\| `(\w+)` \| ([0-9, ]+) \| (yes|no) \| [A-Z][^|]*\. \|)");
   ErrorTable out;
   for (std::sregex_iterator it(text.begin(), text.end(), row), end; it != end; ++it) {

@@ -1,4 +1,4 @@
-// Goal: single keys over HTTP behave as docs/data-model.md says.
+// Goal: single keys over HTTP behave as docs/start/concepts.md says.
 // Method: requests against the scripted engine's store, headers and bodies compared exactly.
 #include <array>
 

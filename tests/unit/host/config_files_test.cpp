@@ -1,4 +1,4 @@
-// Goal: schema, C++ defaults, docs/configuration.md and examples of config/ agree.
+// Goal: schema, C++ defaults, docs/reference/settings.md and examples of config/ agree.
 // Method: the files themselves are read and compared key by key.
 #include <filesystem>
 #include <fstream>
@@ -61,7 +61,7 @@ std::string trim(std::string s) {
 
 // The rows of the table of keys.
 std::map<std::string, Row> manual_rows() {
-  std::ifstream text(std::filesystem::path(kDir).parent_path() / "docs/configuration.md");
+  std::ifstream text(std::filesystem::path(kDir).parent_path() / "docs/reference/settings.md");
   REQUIRE(text);
   std::map<std::string, Row> rows;
   bool in_table = false;

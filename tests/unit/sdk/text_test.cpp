@@ -1,5 +1,5 @@
 // Goal: durations, sizes, times, secrets and addresses are read as people write them, or refused.
-// Method: tables of inputs and results.  docs/input-formats.md describes the forms.
+// Method: tables of inputs and results.  docs/reference/input-formats.md describes the forms.
 #include <kvstore/sdk/text/host_port.hpp>
 #include <kvstore/sdk/text/secret.hpp>
 #include <kvstore/sdk/text/size.hpp>

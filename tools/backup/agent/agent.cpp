@@ -235,7 +235,7 @@ Failure Agent::tick_on_primary(const client::TxnResult& current) {
     }
   }
   if (is_stalled) {
-    if (lease_ != 0) monitor_.log("the files are not being stored: a standby may take over");
+    if (lease_ != 0) monitor_.log("the files are not being stored: another agent may take over");
     release_key();
     writers_->recorder.check_progress(current.revision);
     return std::nullopt;

@@ -19,7 +19,7 @@
 // All servers must belong to one cluster: ClientOptions::cluster, or else the first cluster that
 // responds.  Servers in other clusters execute nothing and are skipped.  If only such servers are
 // reachable, the call fails with kUnreachable, code "wrong_cluster", and the message names both
-// clusters.  Only a planned switch changes the cluster: see "Two sites" in docs/client-rules.md.
+// clusters.  Only a planned switch changes the cluster: see "Two sites" in bindings/BEHAVIOR.md.
 #pragma once
 
 #include <memory>

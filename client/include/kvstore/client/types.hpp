@@ -86,7 +86,7 @@ struct ClientOptions {
   std::string token_file{}, password_file{};
   // Turns on the rules of the other languages' libraries that would change the behaviour of
   // existing programs.  New programs should set it.  See "Differences in C++" in
-  // docs/client-rules.md.
+  // bindings/BEHAVIOR.md.
   bool all_rules = false;
 };
 

@@ -1,4 +1,5 @@
-// One section of docs/operations.md. It needs only the node that serves the console.
+// One section of docs/reference/runbook.md, or of docs/operate/cluster.md, to which that refers.
+// It needs only the node that serves the console.
 
 import { action, errorNotice, h, link, loading, ownFile, pageHead, t } from "./shared.js";
 
@@ -9,7 +10,8 @@ const inline = (text) => text.split(MARKUP).map((part, index) => {
   if (index % 2 === 0) return part;
   if (part[0] === "`") return h("code", part.slice(1, -1));
   if (part[0] === "*") return h("strong", part.slice(2, -2));
-  const [label, target] = part.slice(1, -1).replaceAll("`", "").split("](");
+  const [label, path] = part.slice(1, -1).replaceAll("`", "").split("](");
+  const target = path.replace(/^(\.\.\/)+/, "").replace(/^(operate\/cluster|reference\/runbook)\.md#/, "#");
   return target[0] === "#" ? h("a", { href: link("help", target.slice(1)) }, label)
     : [label, " (", h("code", target), ")"];
 });
@@ -27,7 +29,8 @@ export function helpPage({ subject: anchor }) {
   const task = action();
   let [heading, text] = ["", ""];
   task.run(async () => {
-    const parts = (await ownFile("operations.md")).split(/^##+ (.*)/m);
+    const pages = await Promise.all(["runbook.md", "cluster.md"].map((name) => ownFile(name)));
+    const parts = pages.join("\n").split(/^#+ (.*)/m);
     const index = parts.findIndex((part, index) => index % 2 && anchorOf(part) === anchor);
     if (index < 0) throw new Error(t.noSuchSection);
     [heading, text] = [parts[index].replaceAll("`", ""), parts[index + 1]];

@@ -20,7 +20,7 @@ struct SiteTable {
                    void* sctx) noexcept;
 };
 
-// Returns the value of X-Kvstore-Site (docs/http-api.md), or "" if the response has none.
+// Returns the value of X-Kvstore-Site (docs/reference/standbys.md), or "" if the response has none.
 // `is_foreign`: the request has named another cluster.  The value is at least as new as any
 // linearizable read that this node has completed.  Never waits, and checks no access.
 inline std::string site_of(const kvs_engine* engine, std::string_view keyspace, bool is_foreign) {
