@@ -7,6 +7,7 @@ import contextlib
 import http.client
 import json
 import os
+import shutil
 import signal
 import socket
 import subprocess
@@ -86,6 +87,21 @@ def test_a_restart_keeps_the_engines():
             with run_cluster(Path(name), ports, *flags):
                 identity = Path(name) / "my cluster/node2/node.json"
                 assert "storage-sqlite" in identity.read_text()
+
+
+def test_a_removed_node_is_named_with_a_remedy():
+    ports = choose_ports()
+    with tempfile.TemporaryDirectory() as name:
+        with run_cluster(Path(name), ports):
+            subprocess.run([BUILD / "bin/kvstore-client", "--server", f"127.0.0.1:{ports['--http-port']}",
+                            "--timeout", f"{TIMEOUT}s", "member", "remove", "node2"], check=True)
+        refused = subprocess.run(list(map(str, command(Path(name), ports))), capture_output=True, text=True,
+                                 timeout=3 * TIMEOUT)
+        folder = Path(name).resolve() / "my cluster/node2"
+        assert f"node2 was removed from this cluster; delete {folder} " in refused.stderr, refused.stderr
+        shutil.rmtree(folder)
+        with run_cluster(Path(name), ports):
+            pass
 
 
 def test_a_node_that_must_be_killed_is_named():
