@@ -147,7 +147,8 @@ def test_a_wait_ends_if_the_move_cannot():
 
 
 def test_a_move_that_does_not_fit_harms_nothing():
-    with Cluster() as cluster:
+    # After a sync of its state, "young" would be moved as a snapshot, which fits.
+    with Cluster(settings={"state_sync.interval_ms": 3_600_000}) as cluster:
         first = cluster[0]
         host = cluster.make_node("--peers", first.raft_address)
         use_small_disk(host)
