@@ -5,10 +5,13 @@ Method: runs the real etcd of $ETCD.
 import contextlib
 import os
 import shutil
+import socket
 import subprocess
+import threading
 import time
 
 from harness import MIB, TIMEOUT, Cluster, Etcd, Program, equal, wait_for
+from harness.relay import Relay
 from mirrors import Mirror, await_copy, command, copy_once, keys, leases, mirror, rolled_back, status
 from workload import in_background
 
@@ -126,6 +129,38 @@ def test_the_watch_leaves_a_hung_member():
             wait_for("a write", lambda: healthy.kv.Put(key=b"after"), 3 * TIMEOUT)
             await_copy(healthy, target)
             assert "does not deliver" not in running.log()
+
+
+def test_a_lost_connection_while_the_standby_is_behind():
+    is_held, has_asked, may_apply = threading.Event(), threading.Event(), threading.Event()
+
+    def hold_changes(pieces):
+        for piece in pieces:
+            if b"/mirror/apply" in piece and not may_apply.is_set():
+                is_held.set()
+                may_apply.wait()
+            elif piece.startswith(b"GET /api/v1/mirror"):
+                has_asked.set()
+            yield piece
+
+    may_apply.set()
+    with (Etcd() as etcd, Cluster() as target, Relay(int(etcd.address.split(":")[1])) as to_etcd,
+          Relay(target[0].http_port, lambda link: link.forward(requests=hold_changes)) as to_target,
+          Mirror(None, to_target.address, "--from-etcd", to_etcd.address)):
+        etcd.kv.Put(key=b"a")
+        await_copy(etcd, target)
+        may_apply.clear()
+        etcd.kv.Put(key=b"b")
+        assert is_held.wait(TIMEOUT)
+        has_asked.clear()
+        for connection in list(to_etcd.accepted):
+            with contextlib.suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)
+        etcd.kv.Put(key=b"c")
+        assert has_asked.wait(TIMEOUT)
+        time.sleep(1)  # a comparison of the keys would follow at once
+        may_apply.set()
+        await_copy(etcd, target, timeout=TIMEOUT)
 
 
 def test_a_backlog_that_exceeds_one_message():

@@ -161,6 +161,9 @@ class EtcdSource final : public Source {
   Failure open_feed(const kv::FeedQuery& query, Cluster& standby) {
     const client::Result<kv::MirrorStatus> its = standby.status();
     if (!its) return its.error();
+    // The keys and the leases are compared at this position, so the standby must have reached it.
+    if (its->position.revision < query.from.revision)
+      return refusal("the standby has not applied the pages that were read", "mirror_changed");
     rules_.begin(*its);
     const client::Result<EtcdProgress> progress = read_etcd_progress(calls_);
     if (!progress) return progress.error();
