@@ -1,7 +1,7 @@
 """Goal: the commands of kvstore-client survive what the libraries do.  Method: as in scenarios_test.py."""
 import subprocess
 
-from faulty_proxy import Proxies
+from faulty_proxy import PATIENT_NODE, Proxies
 from harness import BUILD, OVERHEAD, TIMEOUT, Cluster, Program, equal, wait_for
 from network import Peers, balancer
 
@@ -13,7 +13,7 @@ def exit_code(urls, *arguments, timeout=9 * OVERHEAD):
 
 
 def test_slow_responses_succeed():
-    with Cluster(3) as cluster, Proxies(cluster.nodes) as proxies:
+    with Cluster(3, settings=PATIENT_NODE) as cluster, Proxies(cluster.nodes) as proxies:
         proxies.delay = 3.1 * OVERHEAD
         equal(exit_code(proxies.urls, "lease", "list"), 0)
 

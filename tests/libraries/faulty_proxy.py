@@ -7,7 +7,11 @@ import re
 import threading
 import time
 
+from harness import OVERHEAD
 from harness.relay import Relay
+
+# The default, but scaled like the delays.  A node closes a new connection that is silent for longer.
+PATIENT_NODE = {"apis.0.options.header_timeout_ms": 5000 * OVERHEAD}
 
 REQUEST = re.compile(rb"(GET|PUT|POST|DELETE) /api/(.+\r\n)+")
 TOO_OLD = json.dumps({"error": {"code": "request_too_old", "message": "forgotten", "retryable": False,

@@ -16,7 +16,7 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from faulty_proxy import Proxies
+from faulty_proxy import PATIENT_NODE, Proxies
 from harness import BUILD, OVERHEAD, TIMEOUT, Cluster, equal, wait_for
 from languages import Driver, driver_command
 from network import Peers, balancer
@@ -52,6 +52,7 @@ class Scenario(contextlib.ExitStack):
 
     def start_cluster(self, nodes, environment, kinds):
         settings = {} if kinds & {"cut_off", "freeze"} else {"raft.election_timeout_ms": 3000 * OVERHEAD}
+        settings |= PATIENT_NODE
         has_users = "USER" in environment or "TOKEN_FILE" in environment
         cluster = secured(nodes, settings) if has_users else Cluster(nodes, settings=settings)
         for node in cluster.nodes if "ZONE" in environment else ():
