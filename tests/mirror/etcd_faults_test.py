@@ -131,7 +131,8 @@ def test_the_watch_leaves_a_hung_member():
             assert "does not deliver" not in running.log()
 
 
-def test_a_lost_connection_while_the_standby_is_behind():
+def lose_connection_while_behind(change, then=lambda _etcd, _result: None):
+    """The standby gets `change` late, and `then` follows it in etcd."""
     is_held, has_asked, may_apply = threading.Event(), threading.Event(), threading.Event()
 
     def hold_changes(pieces):
@@ -150,8 +151,9 @@ def test_a_lost_connection_while_the_standby_is_behind():
         etcd.kv.Put(key=b"a")
         await_copy(etcd, target)
         may_apply.clear()
-        etcd.kv.Put(key=b"b")
+        result = change(etcd)
         assert is_held.wait(TIMEOUT)
+        then(etcd, result)
         has_asked.clear()
         for connection in list(to_etcd.accepted):
             with contextlib.suppress(OSError):
@@ -161,6 +163,16 @@ def test_a_lost_connection_while_the_standby_is_behind():
         time.sleep(1)  # a comparison of the keys would follow at once
         may_apply.set()
         await_copy(etcd, target, timeout=TIMEOUT)
+        wait_for("the end of all leases", lambda: not leases(target))
+
+
+def test_a_lost_connection_while_the_standby_is_behind():
+    lose_connection_while_behind(lambda etcd: etcd.kv.Put(key=b"b"))
+
+
+def test_a_lost_connection_while_the_standby_lacks_a_lease():
+    lose_connection_while_behind(lambda etcd: etcd.lease.LeaseGrant(TTL=600),
+                                 lambda etcd, lease: etcd.lease.LeaseRevoke(ID=lease.ID))
 
 
 def test_a_backlog_that_exceeds_one_message():

@@ -162,7 +162,7 @@ class EtcdSource final : public Source {
     const client::Result<kv::MirrorStatus> its = standby.status();
     if (!its) return its.error();
     // The keys and the leases are compared at this position, so the standby must have reached it.
-    if (its->position.revision < query.from.revision)
+    if (its->position.revision < query.from.revision || its->position.events < query.from.events)
       return refusal("the standby has not applied the pages that were read", "mirror_changed");
     rules_.begin(*its);
     const client::Result<EtcdProgress> progress = read_etcd_progress(calls_);
