@@ -135,6 +135,7 @@ struct Options {
   bool keep_revisions = false;           // snapshot restore
   std::string key_file;                  // snapshot, backup; empty: no encryption
   bool all_keyspaces = false;            // snapshot, backup
+  bool allows_plaintext = false;         // snapshot, backup, mirror run
   bool raw = false;
   std::string output;
   client::ListOptions list;

@@ -1,0 +1,13 @@
+// The command snapshot save.
+#pragma once
+
+#include "command.hpp"
+
+namespace kvstore::cli {
+
+void add_snapshot_save(CLI::App& snapshot, Options& options);
+
+// Fails unless a snapshot may be written to `path`.  "-" is standard output.
+Status check_snapshot_output(const std::string& path, bool force, const Io& io);
+
+}  // namespace kvstore::cli
