@@ -35,7 +35,7 @@ struct ChangePosition {
 // The feature level of a new cluster.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
 // The highest feature level that this build supports.
-inline constexpr uint32_t kFeatureLevelMax = 19;
+inline constexpr uint32_t kFeatureLevelMax = 20;
 // The feature level that added what etcd's API needs.  README.md lists the changes.
 inline constexpr uint32_t kEtcdLevel = 5;
 // The feature level from which a node can be admitted by its address alone.
@@ -71,6 +71,10 @@ inline constexpr uint32_t kRepairLevel = 17;
 inline constexpr uint32_t kIsolationLevel = 18;
 // The feature level that adds LeaseCheckpoint.
 inline constexpr uint32_t kLeaseCheckpointLevel = 19;
+// The feature level from which a new password revokes the service keys that its user made.
+inline constexpr uint32_t kRevocationLevel = 20;
+// The feature level from which a keyspace remembers how many replicas it should have.
+inline constexpr uint32_t kWantedReplicasLevel = 20;
 
 // The time and the author of a change.  It is only information: no outcome may depend on it.
 struct Origin {

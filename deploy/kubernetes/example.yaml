@@ -3,7 +3,7 @@ apiVersion: kvstore.internal/v1alpha1
 kind: KvstoreCluster
 metadata: {name: kv}
 spec:
-  image: localhost/kvstore:0.3.0
+  image: localhost/kvstore:0.4.0
 ---
 apiVersion: kvstore.internal/v1alpha1
 kind: KvstoreBackup

@@ -145,7 +145,7 @@ spec:
                     kvstore.internal/role: voter
       containers:
         - name: kvstore
-          image: "localhost/kvstore:0.3.0"
+          image: "localhost/kvstore:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           terminationMessagePolicy: FallbackToLogsOnError

@@ -18,11 +18,11 @@ import (
 
 // The operator takes the second name for an upgrade.
 const (
-	image         = "localhost/kvstore:0.3.0"
+	image         = "localhost/kvstore:0.4.0"
 	nextImage     = "localhost/kvstore:next"
 	releaseImage  = "localhost/kvstore:release"
-	backupImage   = "localhost/kvstore-backup:0.3.0"
-	operatorImage = "localhost/kvstore-operator:0.3.0"
+	backupImage   = "localhost/kvstore-backup:0.4.0"
+	operatorImage = "localhost/kvstore-operator:0.4.0"
 	previousImage = "localhost/kvstore:previous" // has the operator too
 )
 

@@ -12,7 +12,7 @@ constexpr kvs_api_api kTable = sdk::api_table<api::Instance<Service, Options>>()
 
 constexpr kvs_plugin_manifest kManifest =
     sdk::manifest<kTable>({.id = "kvstore.api-grpc",
-                           .version = "0.3.0",
+                           .version = "0.4.0",
                            .summary = "etcd v3 API and native gRPC API",
                            .config_schema = kOptionsSchema});
 

@@ -11,7 +11,7 @@ namespace {
 constexpr kvs_api_api kTable = sdk::api_table<api::Instance<Service, Config>>();
 
 constexpr kvs_plugin_manifest kManifest = sdk::manifest<kTable>({.id = "kvstore.api-http",
-                                                                 .version = "0.3.0",
+                                                                 .version = "0.4.0",
                                                                  .summary = "HTTP API",
                                                                  .config_schema = kConfigSchema});
 

@@ -19,7 +19,7 @@ constexpr kvs_state_api kStateTable =
 
 constexpr kvs_plugin_manifest kManifest =
     sdk::manifest<kLogTable, kStateTable>({.id = "kvstore.storage-leveldb",
-                                           .version = "0.3.0",
+                                           .version = "0.4.0",
                                            .summary = "Replicated log and applied state on LevelDB",
                                            .config_schema = kConfigSchema,
                                            .build = KVS_COMPILER ", leveldb 1.23"});

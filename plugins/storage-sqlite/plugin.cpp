@@ -26,7 +26,7 @@ kvs_status load(const kvs_host*, kvs_error* err) noexcept {
 
 constexpr kvs_plugin_manifest kManifest =
     sdk::manifest<kLogTable, kStateTable>({.id = "kvstore.storage-sqlite",
-                                           .version = "0.3.0",
+                                           .version = "0.4.0",
                                            .summary = "Replicated log and applied state on SQLite",
                                            .config_schema = kConfigSchema,
                                            .build = KVS_COMPILER ", sqlite " SQLITE_VERSION,

@@ -165,7 +165,7 @@ void unload() noexcept {
 
 constexpr kvs_plugin_manifest kManifest =
     sdk::manifest<kApi>({.id = "kvstore.transport-thrift",
-                         .version = "0.3.0",
+                         .version = "0.4.0",
                          .summary = "Peer messages over Apache Thrift and TCP",
                          .config_schema = kConfigSchema,
                          .build = KVS_COMPILER ", Thrift " PACKAGE_VERSION,

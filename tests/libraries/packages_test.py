@@ -57,16 +57,16 @@ def test_go():
     with projects("go", "main.go", "main_test.go") as (repository, from_git, folders):
         module, host = "kvstore.internal/kvstore", "git.example.com/kvstore"
         (versions := repository / "proxy" / module / "@v").mkdir(parents=True)
-        (versions / "v0.3.0.info").write_text('{"Version": "v0.3.0"}')
-        shutil.copy(BINDINGS / "go/go.mod", versions / "v0.3.0.mod")
-        with zipfile.ZipFile(versions / "v0.3.0.zip", "w") as package:
+        (versions / "v0.4.0.info").write_text('{"Version": "v0.4.0"}')
+        shutil.copy(BINDINGS / "go/go.mod", versions / "v0.4.0.mod")
+        with zipfile.ZipFile(versions / "v0.4.0.zip", "w") as package:
             for file in sources("go"):
-                package.write(file, f"{module}@v0.3.0/{file.relative_to(BINDINGS / 'go')}")
+                package.write(file, f"{module}@v0.4.0/{file.relative_to(BINDINGS / 'go')}")
         local = {"GIT_CONFIG_COUNT": "1", "GIT_CONFIG_KEY_0": f"url.{repository.with_suffix('').as_uri()}.insteadOf",
                  "GIT_CONFIG_VALUE_0": f"https://{host}", "GIT_ALLOW_PROTOCOL": "file:https",
                  "GOPROXY": (repository / "proxy").as_uri(), "GONOSUMDB": "*",
                  "GOMODCACHE": str(repository / "cache"), "GOFLAGS": "-modcacherw"}
-        for folder, install in zip(folders, [from_git.replace("REPOSITORY", f"{host}.git"), f"go get {module}@v0.3.0"]):
+        for folder, install in zip(folders, [from_git.replace("REPOSITORY", f"{host}.git"), f"go get {module}@v0.4.0"]):
             run(folder, "bash", "-ec", f"go mod init example; {install}", **local)
             assert "Hello, World!" in run(folder, "go", "run", ".", **local)
         assert "PASS: TestIsEmpty" in run(folder, "go", "test", "-v", **local)

@@ -214,7 +214,7 @@ TEST_CASE("the level rises after the last member was upgraded, and requests say 
     REQUIRE(refused->outcome.has_value());
     CHECK(toString(refused->outcome->code) == toString(Code::kUnsupported));
     CHECK(refused->outcome->message ==
-          "this request needs feature level 19, and the cluster has level 3: upgrade n3");
+          "this request needs feature level 20, and the cluster has level 3: upgrade n3");
   }
   upgrade(cluster, 2);
   CHECK(cluster.run_until([&] { return all_have(cluster, wire::kVersionMax); }));
@@ -312,7 +312,7 @@ TEST_CASE("one member holds the level whichever member leads, so that all can go
     const WritePtr refused = ask_for_newest(cluster, i);
     CHECK(refused->outcome->code == Code::kUnsupported);
     CHECK(refused->outcome->message ==
-          "this request needs feature level 19, and the cluster has level 3, which is held by n1: "
+          "this request needs feature level 20, and the cluster has level 3, which is held by n1: "
           "run 'kvstore-client feature-level raise'");
   }
   for (size_t i : {0, 1, 2}) restart_as(cluster, i, wire::kVersionMin, false);
@@ -383,7 +383,7 @@ TEST_CASE("admin.raise-level names the members that are absent or too old") {
   const ControlCallPtr refused = call_verb(cluster, 0, "admin.raise-level");
   CHECK(refused->outcome->code == Code::kConflict);
   CHECK(refused->outcome->message ==
-        "cannot raise the feature level to 19: 'n2' supports at most 6: upgrade it; 'n3' is not "
+        "cannot raise the feature level to 20: 'n2' supports at most 6: upgrade it; 'n3' is not "
         "connected: start or remove it");
   CHECK(json_of(call_verb(cluster, 0, "cluster.status"))["feature_level_max"] == kv::kAuthLevel);
   CHECK(all_have(cluster, wire::kVersionMin));

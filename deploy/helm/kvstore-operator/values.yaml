@@ -1,5 +1,5 @@
 # From scripts/build-image operator, in a registry that your nodes can read.
-image: localhost/kvstore-operator:0.3.0
+image: localhost/kvstore-operator:0.4.0
 imagePullSecrets: []
 # With "namespace", the operator manages only the namespace of the release. No two releases may manage the same one.
 scope: cluster

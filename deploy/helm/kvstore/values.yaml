@@ -3,7 +3,7 @@
 # Another name for the cluster, for example in a chart that has this one as a dependency.
 fullnameOverride: ""
 # From scripts/build-image, in a registry that your nodes can read.
-image: localhost/kvstore:0.3.0
+image: localhost/kvstore:0.4.0
 imagePullSecrets: []
 # 3, 5 or 7. A single member would create a new cluster after the loss of its volume. Remove members before you lower this.
 replicas: 3
