@@ -45,7 +45,7 @@ Result<std::string> read_document(const Options& options, Io& io) {
 }
 
 // Describes the result of one operation.
-std::string summary_of(const client::OperationResult& result, const std::string& op) {
+std::string outcome_of(const client::OperationResult& result, const std::string& op) {
   if (result.mod_revision != 0) return "revision " + std::to_string(result.mod_revision);
   if (op == "get" && result.count == 0) return "no such key";
   return count_text(result.count, "key") + (result.more ? ", and there are more" : "") +
@@ -61,7 +61,7 @@ void print_table(const client::TxnResult& txn, Io& io) {
   for (size_t i = 0; i < txn.results.size(); ++i) {
     const client::OperationResult& result = txn.results[i];
     const std::string op = document["results"][i].value("op", "");
-    table.add({{std::to_string(i)}, {escape(op)}, {summary_of(result, op)}, {""}, {""}});
+    table.add({{std::to_string(i)}, {escape(op)}, {outcome_of(result, op)}, {""}, {""}});
     for (const client::Item& item : result.items) {
       table.add({{""},
                  {""},
