@@ -49,7 +49,7 @@ install(FILES deploy/alerts.yml deploy/grafana-dashboard.json DESTINATION ${CMAK
 install(FILES deploy/kvstore-server.service DESTINATION lib/systemd/system)
 install(FILES deploy/kvstore.sysusers DESTINATION lib/sysusers.d RENAME kvstore.conf)
 # Documents keep their places in the source tree, so that the links between them work.
-install(FILES README.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
+install(FILES README.md CHANGELOG.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY docs examples DESTINATION ${CMAKE_INSTALL_DOCDIR} USE_SOURCE_PERMISSIONS
   PATTERN build EXCLUDE PATTERN __pycache__ EXCLUDE)
 file(GLOB references RELATIVE ${CMAKE_SOURCE_DIR} core/abi/*.md core/sdk/*.md plugin-check/*.md

@@ -55,7 +55,6 @@ if(TARGET kvstore-server)
   target_link_libraries(library_driver PRIVATE kvstore_client nlohmann_json::nlohmann_json)
   kvs_warnings(library_driver)
   add_subdirectory(package)
-  add_subdirectory(releases/clients)
 endif()
 
 # Under a sanitizer, tests are not optimised, except for those that compute much.

@@ -63,7 +63,8 @@ kvs_install_test(programs check_install.cmake -DCXX_FLAGS=-Werror)
 
 set(cluster LABELS conformance PROCESSORS 2 TIMEOUT 600)
 add_test(NAME install.guide COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/follow_guide.py ${prefix})
-set_tests_properties(install.guide PROPERTIES ${cluster} FIXTURES_REQUIRED installed)
+add_test(NAME install.cpp-library COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/follow_cpp_page.py ${prefix})
+set_tests_properties(install.guide install.cpp-library PROPERTIES ${cluster} FIXTURES_REQUIRED installed)
 
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
   kvs_install_test(clang-host clang_host.cmake -DSOURCE=${CMAKE_SOURCE_DIR} -DCC=clang -DCXX=clang++

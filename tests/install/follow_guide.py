@@ -3,7 +3,7 @@
 Method: takes its files and commands from the installed copy, and runs them in an empty folder.
 Only the ports are replaced.
 
-Usage: follow_guide.py PREFIX
+Usage: follow_guide.py PREFIX [PAGE]
 """
 import os
 import re
@@ -15,7 +15,7 @@ import tempfile
 from pathlib import Path
 
 prefix = Path(sys.argv[1])
-guide = (prefix / "share/doc/kvstore-server" / "docs/develop/write-a-plugin.md").read_text()
+guide = Path(sys.argv[2] if sys.argv[2:] else prefix / "share/doc/kvstore-server/docs/develop/write-a-plugin.md").read_text()
 tutorial = guide.split("\n## ")[1]
 
 

@@ -89,8 +89,7 @@ def driver_command(language):
     kind, name = {"python": ("python", "driver.py"), "go": ("go", "go/main.go"),
                   "typescript": ("javascript", "driver.mjs")}[language]
     atexit.register(shutil.rmtree, folder := Path(tempfile.mkdtemp(prefix="kvs-driver.")))
-    drivers = Path(os.environ.get("KVS_DRIVERS", DRIVERS))  # those of a release
-    return build(kind, (drivers / name).read_text(), folder / language)
+    return build(kind, (DRIVERS / name).read_text(), folder / language)
 
 
 class Driver(Program):

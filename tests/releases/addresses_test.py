@@ -18,7 +18,7 @@ def server(expected, hosts, setup=":"):
             for i, host in enumerate(hosts)]
     script = f'ip link set lo up; mount --bind hosts /etc/hosts; {setup}; exec "$0" "$@"'
     return [*isolation(), "env", "RESOLV_MULTI=on", "sh", "-ec", script, SERVER,
-            *expected["server_args"], "--set", "apis=" + json.dumps(apis)]
+            *expected["server_args"], "--set=insecure=true", "--set", "apis=" + json.dumps(apis)]
 
 
 def starts(hosts, setup=":"):

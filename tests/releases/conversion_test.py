@@ -24,7 +24,7 @@ def other_engines():
 
 
 def flags_for(chosen):
-    return ["--set=convert_storage=true", *(f"--set={role}.plugin={name}" for role, name in chosen.items())]
+    return [f"--set={role}.plugin={name}" for role, name in chosen.items()]
 
 
 def check_start(expected, chosen):
@@ -45,7 +45,7 @@ def test_a_kill_loses_nothing():
     seed = random.randrange(1 << 32)
     print("seed", seed)
     choose, moments = random.Random(seed).choice, {}
-    for name in *names("ca00b476/keyspaces*"), "ca00b476/encrypted":
+    for name in *names("73092767/keyspaces*"), "73092767/encrypted":
         with unpacked(name):
             flags = flags_for(other_engines())
         moments[name] = moments_of(name, *flags)

@@ -1,10 +1,10 @@
-"""Builds the releases from the Git history, for old-programs and rolling-upgrade."""
+"""Takes the release from the Git history, and builds it."""
 import subprocess
 import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-COMMITS = ["13035e6c", "ca00b476"]
+COMMIT = "73092767"
 
 
 def run(*command, **arguments):

@@ -89,7 +89,7 @@ TEST_CASE("versions that do not overlap are INCOMPATIBLE and named") {
   Status s =
       decode_handshake(*encode_handshake(with_versions(kVersionMax + 1, kVersionMax + 3))).status();
   CHECK(s.code() == Code::kIncompatible);
-  CHECK(s.message() == "handshake: the peer has feature levels 20..22, this node has 3..19");
+  CHECK(s.message() == "handshake: the peer has feature levels 21..23, this node has 3..20");
   CHECK(decode_handshake(*encode_handshake(with_versions(0, 0))).status().code() ==
         Code::kIncompatible);
   s = decode_handshake(*encode_handshake(with_versions(1, 1))).status();

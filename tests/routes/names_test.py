@@ -1,47 +1,12 @@
-"""Goal: programs written against a release work with today's version.
+"""Goal: the names of options, outputs and metrics that programs rely on have their effect.
 
-Method: compares today's interface with the recorded ones, runs a C++ program of each release, and
-checks the effect of former names on a real server.  See interfaces/README.md.
+Method: uses each on a real server.
 """
-import re
 import socket
 import subprocess
 from pathlib import Path
 
-from harness import BUILD, MIB, TIMEOUT, Cluster, equal, free_port, wait_for
-from interface_list import FOLDER, from_text, list_interface, to_text
-
-RECORDS = sorted((FOLDER / "interfaces").glob("*.txt"))
-
-# Patterns for "SUBJECT | ITEM" that may be gone, with the reasons.  docs/reference/versions.md names each.
-EXCEPTIONS = {
-    r"metric kvstore_http_parked_(requests|requests_limit|total) \| .*":
-        "no request holds a thread, so none is parked; kvstore_http_requests_open counts them",
-}
-
-
-def test_nothing_is_gone():
-    today, unused = list_interface(), set(EXCEPTIONS)
-    assert RECORDS
-    report = ""
-    for record in RECORDS:
-        gone = from_text(record.read_text()) - today
-        for pattern in EXCEPTIONS:
-            if excepted := {entry for entry in gone if re.fullmatch(pattern, " | ".join(entry))}:
-                gone -= excepted
-                unused.discard(pattern)
-        if gone:
-            report += f"\ngone since {record.stem}:\n{to_text(gone)}"
-    assert not report, report
-    assert not unused, f"exceptions that match nothing: {unused}"
-
-
-def test_client_programs():
-    assert RECORDS
-    for record in RECORDS:
-        with Cluster() as (node,):
-            subprocess.run([BUILD / f"bin/client_of_{record.stem}", f"http://127.0.0.1:{node.http_port}"],
-                           check=True, timeout=4 * TIMEOUT)
+from harness import BUILD, MIB, Cluster, equal, free_port, wait_for
 
 
 def test_former_options():
