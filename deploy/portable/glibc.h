@@ -7,6 +7,7 @@
 #include <sys/types.h>
 
 #define RENAME_NOREPLACE 1
+#define RENAME_EXCHANGE 2
 #define RWF_DSYNC 0x2
 #define RWF_SYNC 0x4
 #define RWF_APPEND 0x10
