@@ -3,8 +3,8 @@ find_package(CLI11 REQUIRED)
 find_package(fmt REQUIRED)
 find_package(prometheus-cpp REQUIRED)
 
-# Separate, because kvstore-client reads paths and secret files too.
-kvs_library(kvstore_secret_file SOURCES secret_file.cpp user_path.cpp LINK kvstore_base)
+# Separate, because kvstore-client reads paths, secret files and variables too.
+kvs_library(kvstore_secret_file SOURCES secret_file.cpp user_path.cpp variables.cpp LINK kvstore_base)
 target_include_directories(kvstore_secret_file PUBLIC ${CMAKE_SOURCE_DIR})
 
 # The schema is compiled in, so that the program and the published file cannot differ.
@@ -20,7 +20,7 @@ const char kConfigSchemaText[] = R\"kvs(@KVS_CONFIG_SCHEMA@)kvs\";
 
 kvs_library(kvstore_host
   SOURCES config.cpp tls_config.cpp json_check.cpp log_levels.cpp log_output.cpp metrics.cpp plugin_options.cpp process_metrics.cpp services.cpp manifest_check.cpp loader.cpp command_line.cpp
-          config_checks.cpp config_values.cpp etcd_metrics.cpp key_source.cpp lost_settings.cpp secret_options.cpp
+          config_checks.cpp config_values.cpp etcd_metrics.cpp exposure.cpp key_source.cpp lost_settings.cpp secret_options.cpp
           ${CMAKE_CURRENT_BINARY_DIR}/config_schema.cpp
   LINK kvstore_base kvstore_sdk kvstore_plugin PCH json)
 target_include_directories(kvstore_host PUBLIC ${CMAKE_SOURCE_DIR})

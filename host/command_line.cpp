@@ -70,6 +70,9 @@ constexpr Flag kBootstrap = {
     "--bootstrap", "KVSTORE_BOOTSTRAP", "bootstrap", nullptr,
     "Create a new single-node cluster. If kvstore-client restored a snapshot or a backup into the "
     "data directory, start from it"};
+constexpr Flag kInsecure = {"--insecure", "KVSTORE_INSECURE", "insecure", nullptr,
+                            "Allow addresses other than loopback without a login for clients, or "
+                            "without TLS between nodes"};
 constexpr Flag kHoldLevel = {"--hold-feature-level", "KVSTORE_HOLD_FEATURE_LEVEL",
                              "hold_feature_level", nullptr,
                              "Do not raise the cluster's feature level automatically, so that an "
@@ -85,9 +88,9 @@ constexpr Flag kPrintConfig = {"--print-config", "KVSTORE_PRINT_CONFIG", nullptr
                                "Print the effective configuration, then exit"};
 constexpr Flag kListPlugins = {"--list-plugins", "KVSTORE_LIST_PLUGINS", nullptr, nullptr,
                                "List the plugins in the plugin directory, then exit"};
-constexpr Flag kSwitches[] = {kWithoutJournal, kSalvageDamaged, kBootstrap,
-                              kHoldLevel,      kWatchConfig,    kDetailedExit,
-                              kCheckConfig,    kPrintConfig,    kListPlugins};
+constexpr Flag kSwitches[] = {kWithoutJournal, kSalvageDamaged, kBootstrap,    kInsecure,
+                              kHoldLevel,      kWatchConfig,    kDetailedExit, kCheckConfig,
+                              kPrintConfig,    kListPlugins};
 
 enum class Origin { kEnvironment, kFlag };
 
@@ -153,7 +156,9 @@ class Settings {
     const char* const found = environment_(name);
     std::string value = found != nullptr ? found : "";
     if (value.ends_with('\r') && !path_exists(value)) value.pop_back();
-    if (value.empty()) return std::nullopt;
+    // Kubernetes sets KVSTORE_HTTP_PORT to a URL if there is a service named kvstore-http.
+    if (value.empty() || (std::string_view(name).ends_with("_PORT") && value.starts_with("tcp://")))
+      return std::nullopt;
     return Setting{name, value, Origin::kEnvironment};
   }
 
@@ -193,6 +198,7 @@ void declare(CLI::App& app) {
       "All configuration keys are described in docs/reference/settings.md.\n\n"
       "Single-node cluster: kvstore-server --node-id node1 --bootstrap\n"
       "Three-node cluster:  kvstore-server --node-id node1 --bind-address 10.0.0.1:7001 \\\n"
+      "    --set tls.dir=certs/node1 --set auth.required=true \\\n"
       "    --initial-members node1=10.0.0.1:7001,node2=10.0.0.2:7001,node3=10.0.0.3:7001\n"
       "  Run the same command on node2 and node3, with their own names and addresses.");
 }
@@ -258,7 +264,7 @@ Status apply_flags(const Settings& settings, Origin origin, ConfigBuilder* build
     Status status = builder->set_grpc_port(setting->source, *port);
     if (!status.ok()) return status;
   }
-  for (const Flag& f : {kBootstrap, kHoldLevel}) {
+  for (const Flag& f : {kBootstrap, kInsecure, kHoldLevel}) {
     auto setting = settings.find(f, origin);
     if (!setting) continue;
     Result<bool> on = parse_boolean(*setting);
@@ -404,16 +410,24 @@ Result<CommandLine> parse_after_presets(const std::vector<Preset>& presets,
   return build(presets, Settings(app, environment), program_dir);
 }
 
-void warn_about_variables(const char* const* variables, Config* config) {
-  std::vector<std::string> known{"KVSTORE_SET"};
-  for (const Flag& f : kFlags) known.emplace_back(f.environment);
-  for (const Flag& f : kSwitches) known.emplace_back(f.environment);
+std::vector<Status> check_variables(const char* const* variables, Config* config) {
+  std::vector<Nameable> settings{nameable_variable("KVSTORE_SET")};
+  for (const Flag& f : kFlags) settings.push_back(nameable_variable(f.environment));
+  for (const Flag& f : kSwitches) settings.push_back(nameable_variable(f.environment));
+  for (const Nameable& key : nameable_keys()) settings.push_back(key);
   const EncryptionConfig& keys = config->encryption;
-  for (const std::string& source : {keys.key, keys.old_key, keys.restore_key}) {
-    if (source.starts_with("env:")) known.push_back(source.substr(source.find(':') + 1));
+  std::vector<Status> errors;
+  for (const std::string& name : unknown_variables(variables)) {
+    const std::string source = "env:" + name;
+    if (source == keys.key || source == keys.old_key || source == keys.restore_key) continue;
+    if (Status status = check_variable(name, settings); !status.ok()) {
+      errors.push_back(std::move(status));
+    } else {
+      config->warnings.push_back("the environment variable " + name +
+                                 " is unknown and has no effect");
+    }
   }
-  for (const std::string& warning : unknown_variables(variables, known))
-    config->warnings.push_back(warning);
+  return errors;
 }
 
 std::string program_directory() {

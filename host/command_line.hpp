@@ -65,8 +65,9 @@ Result<CommandLine> parse_after_presets(const std::vector<Preset>& presets,
                                         const Environment& environment,
                                         const std::string& program_dir, const std::string& version);
 
-// Adds a warning to `config` for each unknown KVSTORE_* name in `variables`, a list like environ.
-void warn_about_variables(const char* const* variables, Config* config);
+// Returns an error for each KVSTORE_* variable that looks like a setting, but has no effect.  Adds
+// a warning to `config` for other unknown ones.  `variables` is a list like environ.
+std::vector<Status> check_variables(const char* const* variables, Config* config);
 
 // Returns the directory of the running executable, or "." if it cannot be determined.
 std::string program_directory();

@@ -424,6 +424,7 @@ Result<Config> ConfigBuilder::finish(const std::string& program_dir) const {
   if (Status status = expand_paths("", &merged, &warnings); !status.ok()) return status;
   Config config = read_config(merged);
   config.warnings = std::move(warnings);
+  config.history.is_keep_named = merged.value("history", Json::object()).contains("keep");
   add_metrics_api(&config);
   fill_names(&config);
   for (const auto& [key, check] : constraints()) {
@@ -434,7 +435,7 @@ Result<Config> ConfigBuilder::finish(const std::string& program_dir) const {
     config.plugin_dir =
         (std::filesystem::path(program_dir) / "../lib/kvstore/plugins").lexically_normal();
   }
-  add_warnings(&config);
+  warn_of_unused_limits(&config);
   return config;
 }
 

@@ -59,7 +59,7 @@ struct AuthConfig {
   bool open_metrics = false;
   uint64_t hash_cost = 5;
   uint64_t session_ms = 3'600'000;
-  uint64_t stale_ms_max = 600'000;
+  uint64_t stale_ms_max = 10'000;
 };
 
 struct AuditConfig {
@@ -111,6 +111,7 @@ struct HistoryConfig {
   uint64_t keep_revisions = 10'000;
   uint64_t keep_ms = 3'600'000;
   uint64_t bytes_max = 256 << 20;
+  bool is_keep_named = false;  // by a source or by the compatibility; this is not a key
 };
 
 struct MembershipConfig {
@@ -125,7 +126,7 @@ struct IntegrityConfig {
 };
 
 struct LeasesConfig {
-  uint64_t checkpoint_ms = 0;
+  uint64_t checkpoint_ms = 5'000;
 };
 
 struct RateLimitConfig {
@@ -163,12 +164,13 @@ struct Config {
   std::string metrics_address;    // finish() adds it to `apis`
   std::string data_dir;           // never empty after finish()
   bool bootstrap = false;
+  bool insecure = false;
   std::vector<std::string> peers;
   std::vector<std::string> initial_members;  // "name=host:port"
   std::string initial_cluster_token;
   std::string plugin_dir;  // never empty after finish()
   bool set_etcd_data_aside = false;
-  bool convert_storage = false;
+  bool convert_storage = true;
   bool hold_feature_level = false;
   bool checked = false;
   bool core_dumps = false;

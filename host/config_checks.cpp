@@ -37,10 +37,6 @@ bool is_unix_socket(const std::string& address) {
   return address.starts_with(sdk::kUnixPrefix);
 }
 
-bool is_option_on(const std::string& options_json, const char* name) {
-  return Json::parse(options_json).value(name, Json()) == true;
-}
-
 Status check_advertised(const std::string& pointer, const std::string& text) {
   if (Status status = check_address(pointer, text); !status.ok()) return status;
   sdk::HostPort address = parse_address(text).value();
@@ -145,30 +141,6 @@ constexpr Constraint kConstraints[] = {{"bind_address", check_reachable},
                                        {"tls", [](const Config& c) { return check_tls(c.tls); }},
                                        {"raft", check_raft}};
 
-void warn_of_unused_limits(Config* c) {
-  constexpr std::array kSelectors{&RateLimitConfig::user, &RateLimitConfig::role,
-                                  &RateLimitConfig::address, &RateLimitConfig::keyspace};
-  const auto& limits = c->load.limits;
-  const auto pointer = [&](auto at) {
-    return "/load/limits/" + std::to_string(at - limits.begin());
-  };
-  for (auto limit = limits.begin(); limit != limits.end(); ++limit) {
-    const auto first = std::find_if(limits.begin(), limit, [&](const RateLimitConfig& earlier) {
-      return std::ranges::all_of(kSelectors, [&](auto field) {
-        return (earlier.*field).empty() || earlier.*field == (*limit).*field;
-      });
-    });
-    if (first != limit) {
-      c->warnings.push_back(pointer(limit) + " never applies, because " + pointer(first) +
-                            " matches its clients first");
-    } else if (std::ranges::any_of(kSelectors,
-                                   [&](auto field) { return (*limit).*field == "*"; })) {
-      c->warnings.push_back(pointer(limit) +
-                            ": \"*\" is not a wildcard; omit the field to match everyone");
-    }
-  }
-}
-
 }  // namespace
 
 std::string base_name(const std::string& plugin) {
@@ -211,7 +183,7 @@ std::span<const Constraint> constraints() {
 }
 
 bool is_monitoring(const std::string& options_json) {
-  return is_option_on(options_json, "monitoring_only");
+  return Json::parse(options_json).value("monitoring_only", Json()) == true;
 }
 
 // The key is cleared, so that the output of --print-config does not add the API again.
@@ -227,19 +199,26 @@ void fill_names(Config* c) {
   }
 }
 
-void add_warnings(Config* c) {
-  warn_of_unused_limits(c);
-  const bool needs_tls = c->tls.mode(KVS_TLS_CLIENTS) == KVS_TLS_REQUIRED;
-  for (const ApiChoice& api : c->apis) {
-    if (is_monitoring(api.options_json) || (needs_tls && !is_option_on(api.options_json, "plain")))
-      continue;
-    if (!is_unix_socket(api.listen) && !parse_address(api.listen).value().is_loopback()) {
-      c->warnings.push_back(
-          "API " + api.name + " listens on " + api.listen +
-          " without TLS: anyone who can reach it can read and change everything, unless auth is "
-          "on, and then " +
-          (c->auth.allow_plaintext ? "passwords cross the network unencrypted"
-                                   : "passwords from other machines are refused"));
+void warn_of_unused_limits(Config* c) {
+  constexpr std::array kSelectors{&RateLimitConfig::user, &RateLimitConfig::role,
+                                  &RateLimitConfig::address, &RateLimitConfig::keyspace};
+  const auto& limits = c->load.limits;
+  const auto pointer = [&](auto at) {
+    return "/load/limits/" + std::to_string(at - limits.begin());
+  };
+  for (auto limit = limits.begin(); limit != limits.end(); ++limit) {
+    const auto first = std::find_if(limits.begin(), limit, [&](const RateLimitConfig& earlier) {
+      return std::ranges::all_of(kSelectors, [&](auto field) {
+        return (earlier.*field).empty() || earlier.*field == (*limit).*field;
+      });
+    });
+    if (first != limit) {
+      c->warnings.push_back(pointer(limit) + " never applies, because " + pointer(first) +
+                            " matches its clients first");
+    } else if (std::ranges::any_of(kSelectors,
+                                   [&](auto field) { return (*limit).*field == "*"; })) {
+      c->warnings.push_back(pointer(limit) +
+                            ": \"*\" is not a wildcard; omit the field to match everyone");
     }
   }
 }

@@ -27,8 +27,8 @@ std::span<const Constraint> constraints();
 std::string base_name(const std::string& plugin);
 // Names each API that has no name after its plugin.
 void fill_names(Config* c);
-// Warns about APIs that are open to the network.
-void add_warnings(Config* c);
+// Warns about rate limits that match no client.
+void warn_of_unused_limits(Config* c);
 
 // Returns true for the options of an API that serves only probes and metrics.
 bool is_monitoring(const std::string& options_json);

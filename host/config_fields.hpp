@@ -27,7 +27,7 @@ KVS_CONFIG_FIELDS(for_each_section, Config, tls, raft, audit, auth, state_sync, 
 
 KVS_CONFIG_FIELDS(for_each_key, Config, format, node_id, cluster_name, zone, leader_zones,
                   compatibility, bind_address, advertise_address, metrics_address, data_dir,
-                  bootstrap, peers, initial_members, initial_cluster_token, plugin_dir,
+                  bootstrap, insecure, peers, initial_members, initial_cluster_token, plugin_dir,
                   set_etcd_data_aside, convert_storage, hold_feature_level, checked, core_dumps,
                   log_level, log_file)
 
@@ -36,7 +36,8 @@ KVS_CONFIG_FIELDS(for_each_key, ApiChoice, name, plugin, listen, advertise, keys
 KVS_CONFIG_FIELDS(for_each_key, TlsConfig, dir, ca_file, cert_file, key_file, client_ca_file,
                   crl_file, peers, clients, client_certificate, peer_names, client_names,
                   api_cert_file, api_key_file, self_signed_api, self_signed_peers, unnamed_peers,
-                  certificate_users, allow_readable_keys, cipher_suites, min_version, reload_ms)
+                  verify_peer_hosts, certificate_users, allow_readable_keys, cipher_suites,
+                  min_version, reload_ms)
 
 KVS_CONFIG_FIELDS(for_each_key, RaftConfig, heartbeat_ms, election_timeout_ms, lease_reads,
                   clock_drift_percent, disk_stall_ms, append_message_bytes_max,

@@ -1,38 +1,14 @@
 #include "host/lost_settings.hpp"
 
 #include <algorithm>
-#include <cctype>
 #include <map>
 
 #include <kvstore/sdk/text/ascii.hpp>
 
 #include "host/config.hpp"
-#include "host/spelling.hpp"
 
 namespace kvstore::host {
 namespace {
-
-constexpr std::string_view kVariablePrefix = "KVSTORE_";
-// These are read or set by kvstore-client, which often shares the server's environment.
-constexpr std::string_view kClientVariables[] = {"BACKUP",
-                                                 "BACKUP_KEEP",
-                                                 "BACKUP_KEY_FILE",
-                                                 "CERT_DIR",
-                                                 "CLUSTER",
-                                                 "LOCK_KEY",
-                                                 "LOCK_REVISION",
-                                                 "PASSWORD",
-                                                 "PASSWORD_FILE",
-                                                 "SERVER",
-                                                 "TLS",
-                                                 "TOKEN",
-                                                 "TOKEN_FILE",
-                                                 "USER",
-                                                 "KEYSPACE",
-                                                 "WATCH_KEY",
-                                                 "WATCH_KEY_BASE64",
-                                                 "WATCH_REVISION",
-                                                 "WATCH_TYPE"};
 
 // Adds the values below `key` with their dotted keys.  A list of strings is one value.
 void add_settings(const std::string& key, const Json& value, std::map<std::string, Json>* out) {
@@ -54,28 +30,7 @@ std::map<std::string, Json> default_settings() {
   return settings_of(Json::parse(to_json(Config())));
 }
 
-// `name` and `known` are without the prefix.
-std::string advice_for_variable(const std::string& name, std::vector<std::string> known) {
-  std::map<std::string, std::string> keys;  // "AUTH_REQUIRED": "auth.required"
-  for (const auto& [key, unused] : default_settings()) {
-    std::string spelled = key;
-    for (char& c : spelled) c = c == '.' ? '_' : static_cast<char>(std::toupper(c));
-    if (std::ranges::count(known, spelled) != 0) continue;
-    keys[spelled] = key;
-    known.push_back(spelled);
-  }
-  const std::string meant = nearest(name, known);
-  if (meant.empty()) return "see kvstore-server --help";
-  if (keys.contains(meant)) return "use KVSTORE_SET=" + keys[meant] + "=VALUE";
-  return "did you mean KVSTORE_" + meant + '?';
-}
-
 }  // namespace
-
-bool describes_service(const std::string& name, std::string_view value) {
-  return name == "PORT" || value.starts_with("tcp://") || name.ends_with("SERVICE_HOST") ||
-         name.find("SERVICE_PORT") != name.npos || name.find("_TCP") != name.npos;
-}
 
 bool is_protection(const std::string& key) {
   return key == "auth.required" || key.starts_with("tls.") || key == "encryption.key" ||
@@ -122,23 +77,16 @@ std::vector<std::string> swallowed_keys(const std::string& key, const std::strin
   return keys;
 }
 
-std::vector<std::string> unknown_variables(const char* const* variables,
-                                           std::vector<std::string> known) {
-  std::erase_if(known, [](const std::string& name) { return !name.starts_with(kVariablePrefix); });
-  for (std::string& name : known) name.erase(0, kVariablePrefix.size());
-  std::vector<std::string> warnings;
-  for (; *variables != nullptr; ++variables) {
-    std::string_view text = *variables;
-    if (!text.starts_with(kVariablePrefix)) continue;
-    text.remove_prefix(kVariablePrefix.size());
-    const std::string name(text.substr(0, text.find('=')));
-    if (std::ranges::count(known, name) != 0 || std::ranges::count(kClientVariables, name) != 0 ||
-        describes_service(name, text.substr(text.find('=') + 1)))
-      continue;
-    warnings.push_back("the environment variable KVSTORE_" + name +
-                       " is unknown and has no effect; " + advice_for_variable(name, known));
-  }
-  return warnings;
+std::vector<Nameable> nameable_keys() {
+  // The keys that turn a protection on come first, as the best advice for a vague name.
+  std::vector<std::string> keys{"auth.required", "tls.dir", "encryption.key", "audit.file",
+                                "storage.plugin"};
+  for (const auto& [key, unused] : default_settings()) keys.push_back(key);
+  std::vector<Nameable> all{{"storage", "use KVSTORE_SET=storage.plugin=VALUE"}};
+  for (const std::string& key : keys) all.push_back({key, "use KVSTORE_SET=" + key + "=VALUE"});
+  for (const std::string role : {"storage", "log", "state", "transport", "apis.0"})
+    all.push_back({role + ".options", "use KVSTORE_SET=" + role + ".options.NAME=VALUE"});
+  return all;
 }
 
 }  // namespace kvstore::host

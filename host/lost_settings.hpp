@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "host/json_check.hpp"
+#include "host/variables.hpp"
 
 namespace kvstore::host {
 
@@ -22,12 +23,7 @@ std::vector<std::string> dropped_keys(const Json& before, const Json& after);
 // Returns the keys of further assignments in the value of `key`, as in "a.log,auth.required=true".
 std::vector<std::string> swallowed_keys(const std::string& key, const std::string& value);
 
-// Returns a warning for each "KVSTORE_NAME=value" in `variables` that no program reads.  `known`
-// are the names that the server reads.
-std::vector<std::string> unknown_variables(const char* const* variables,
-                                           std::vector<std::string> known);
-
-// Returns true for a variable that Kubernetes sets for a service.  `name` lacks its first word.
-bool describes_service(const std::string& name, std::string_view value);
+// Returns the keys of the configuration, for check_variable().
+std::vector<Nameable> nameable_keys();
 
 }  // namespace kvstore::host

@@ -21,6 +21,7 @@ struct TlsConfig {
   std::string api_cert_file, api_key_file;
   bool self_signed_api = false, self_signed_peers = false;
   bool unnamed_peers = false;
+  std::string verify_peer_hosts = "off";
   bool certificate_users = true;
   bool allow_readable_keys = false;
   std::vector<std::string> cipher_suites;
@@ -35,6 +36,12 @@ struct TlsConfig {
   // Returns true if clients are asked for a certificate.
   bool asks_clients() const {
     return client_certificate != "off" && (has_files() || !client_ca_file.empty());
+  }
+
+  // Returns true if the certificate of a peer must fit its host, on connections of one direction.
+  bool verifies_hosts(bool is_outgoing) const {
+    return mode(KVS_TLS_PEERS) != KVS_TLS_OFF && !self_signed_peers &&
+           (verify_peer_hosts == "all" || (is_outgoing && verify_peer_hosts == "outgoing"));
   }
 
   // Returns the mode in effect for KVS_TLS_CLIENTS or KVS_TLS_PEERS.

@@ -7,6 +7,7 @@
 #include <kvstore/sdk/text/size.hpp>
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include "arguments.hpp"
 #include "base/commit.hpp"
@@ -16,6 +17,7 @@
 #include "grpc/transport.hpp"
 #include "help.hpp"
 #include "host/user_path.hpp"
+#include "host/variables.hpp"
 #include "progress.hpp"
 
 namespace kvstore::cli {
@@ -162,6 +164,34 @@ void explain_units(const CLI::App& app, bool is_terminal, std::vector<std::strin
   for (const CLI::App* command : app.get_subcommands()) explain_units(*command, is_terminal, notes);
 }
 
+// Adds the options of `app` and of its chosen command that a variable could be meant to set.  An
+// option of a command needs a name of several words, because scripts use names such as
+// KVSTORE_PREFIX for their own purposes.
+void add_unset_options(const CLI::App& app, std::vector<host::Nameable>* settings) {
+  for (const CLI::Option* option : app.get_options()) {
+    if (option->count() != 0) continue;
+    if (!option->get_envname().empty())
+      settings->push_back(host::nameable_variable(option->get_envname()));
+    for (const std::string& name : option->get_lnames()) {
+      const bool is_global = app.get_parent() == nullptr && name != "version" && name != "help";
+      if (is_global || name.find('-') != name.npos) settings->push_back({name, "use --" + name});
+    }
+  }
+  for (const CLI::App* command : app.get_subcommands()) add_unset_options(*command, settings);
+}
+
+void refuse_ineffective_variables(const CLI::App& app) {
+  std::vector<host::Nameable> settings;
+  for (const char* name : {"KVSTORE_USER", "KVSTORE_PASSWORD", "KVSTORE_PASSWORD_FILE",
+                           "KVSTORE_TOKEN", "KVSTORE_TOKEN_FILE"})
+    settings.push_back(host::nameable_variable(name));
+  add_unset_options(app, &settings);
+  for (const std::string& name : host::unknown_variables(environ)) {
+    const Status status = host::check_variable(name, settings);
+    require(status.ok(), status.message());
+  }
+}
+
 // These go to the keyspace "default", so that they also work while KVSTORE_KEYSPACE is set.
 // Changes of members do not: their user could mean the replicas, so the server must refuse them.
 bool concerns_cluster(const std::string& command) {
@@ -272,6 +302,7 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
     options.command_line = prepare_arguments(app, &arguments);
     std::ranges::reverse(arguments);  // as CLI11 expects
     app.parse(arguments);
+    refuse_ineffective_variables(app);
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return app.exit(error, out, err);  // --help or --version
     const std::string command = command_of(app);

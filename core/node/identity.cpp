@@ -21,6 +21,7 @@ wire::Handshake make_handshake(const Identity& self, const Membership& membershi
   handshake.empty = self.empty;
   handshake.initial_members = self.initial_members;
   handshake.holds_level = self.holds_level;
+  handshake.keeps_history = self.keeps_history;
   handshake.backup = self.backup;
   handshake.zone = self.zone;
   handshake.former_node = self.former_id.value;

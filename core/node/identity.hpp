@@ -30,6 +30,7 @@ struct Identity {
   wire::BackupMoment backup{};
   wire::Zone zone{};
   raft::NodeId former_id{};
+  bool keeps_history = false;
 
   bool joined() const { return cluster != wire::ClusterId{}; }
 };

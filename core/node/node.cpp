@@ -204,6 +204,8 @@ void Node::set_history_limits(const HistoryLimits& limits) {
   configured_history_ = limits;
   ctx_.set_history_limits(overriding_history_.value_or(limits));
   history_.on_limits_changed();
+  const bool keeps = limits == kKeepUntilCompacted;
+  if (std::exchange(ctx_.mutable_identity().keeps_history, keeps) != keeps) view_.publish();
 }
 
 void Node::override_history_limits(const std::optional<HistoryLimits>& limits) {

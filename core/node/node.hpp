@@ -230,7 +230,7 @@ class Node {
   CompactionPolicy compaction_{ctx_.options().trailing_entries, ctx_.options().trailing_bytes};
   LogCompactor log_{ctx_, compaction_, reserve_, held_};
   SnapshotTransfers snapshots_{ctx_, compaction_};
-  HistoryCompactor history_{ctx_, proposer_, reserve_};
+  HistoryCompactor history_{ctx_, peers_, proposer_, reserve_};
   HashComparer hashes_{ctx_, proposer_, forwarder_};
   Verification verification_{ctx_, proposer_, forwarder_, std::bind_front(&Node::stop_for, this)};
   AlarmVerbs alarms_{proposer_};

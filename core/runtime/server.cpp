@@ -150,12 +150,7 @@ Status Server::Impl::load_identity() {
     file.sealed = keys.keyring() != nullptr;
   } else {
     file = **found;
-    if (file.name != options.name) {
-      return {Code::kInvalid, fmt::format("the data directory {} belongs to node '{}', not '{}'",
-                                          options.data_dir, file.name, options.name)};
-    }
-    if (Status s = check_engines(with_old_plugins(options), file); !s.ok()) return s;
-    if (Status s = check_feature_level(options, file); !s.ok()) return s;
+    if (Status s = check_identity(with_old_plugins(options), options.name, file); !s.ok()) return s;
   }
   if (file.former_id)
     announce_repair(file.former_id, "this node is being repaired, and waits for its cluster",

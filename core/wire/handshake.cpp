@@ -23,6 +23,7 @@ constexpr uint64_t kBackup = 6;
 constexpr uint64_t kZone = 7;
 constexpr uint64_t kFormerNode = 8;
 constexpr uint64_t kRecovery = 9;  // may be repeated
+constexpr uint64_t kKeepsHistory = 10;
 
 Status corrupt_handshake(const char* what) {
   return Status(Code::kCorrupt, fmt::format("handshake: {}", what));
@@ -40,6 +41,10 @@ std::string encode_extension(const Handshake& handshake) {
   }
   if (handshake.holds_level) {
     e.varint(kHoldsLevel);
+    e.bytes(Bytes());
+  }
+  if (handshake.keeps_history) {
+    e.varint(kKeepsHistory);
     e.bytes(Bytes());
   }
   if (handshake.backup.revision != 0) {
@@ -83,6 +88,7 @@ void take_extension(Bytes extension, Handshake* handshake) {
       handshake->initial_members = content.u64();
     }
     if (tag == kHoldsLevel) handshake->holds_level = true;
+    if (tag == kKeepsHistory) handshake->keeps_history = true;
     if (tag == kBackup && content.remaining() >= 2 * sizeof(uint64_t))
       handshake->backup = {content.u64(), content.u64()};
     if (tag == kZone) {

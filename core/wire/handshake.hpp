@@ -65,6 +65,8 @@ struct Handshake {
   uint64_t former_node = 0;  // the id that the sender had until it was damaged; 0: none
   // See Membership::recoveries().  Empty unless `members` is from after the last recovery.
   std::vector<ClusterId> recoveries;
+  // The sender leaves the compaction of the history to clients.  Older versions omit it.
+  bool keeps_history = false;
   bool operator==(const Handshake&) const = default;
 };
 

@@ -29,10 +29,13 @@
 #include "host/command_line.hpp"
 #include "host/daemon/config_watcher.hpp"
 #include "host/daemon/health_reporter.hpp"
+#include "host/daemon/history_choice.hpp"
 #include "host/daemon/notify.hpp"
 #include "host/daemon/salvage.hpp"
 #include "host/daemon/secrets.hpp"
 #include "host/daemon/server_options.hpp"
+#include "host/daemon/start_check.hpp"
+#include "host/exposure.hpp"
 #include "host/loader.hpp"
 #include "host/log_levels.hpp"
 #include "host/log_output.hpp"
@@ -190,9 +193,11 @@ void make_private(const std::string& data_dir) {
 }
 
 Result<CommandLine> read_command_line(const std::vector<std::string>& arguments) {
-  return program.parse(
+  Result<CommandLine> line = program.parse(
       arguments, [](const char* name) -> const char* { return std::getenv(name); },
       program_directory(), with_commit(KVS_VERSION));
+  if (line && line->action != Action::kExit) recall_history(&line->config);
+  return line;
 }
 
 bool needs_restart(const std::string& key) {
@@ -206,6 +211,7 @@ void reload(const char* cause, const std::vector<std::string>& arguments, const 
             LogOutput* log, KeySources* key_sources, node::runtime::Server* server) {
   Result<CommandLine> line = read_command_line(arguments);
   Status status = line.status();
+  if (status.ok()) status = check_exposure(line->config);
   if (status.ok()) status = log->open(line->config.log_file);
   if (!status.ok()) {
     KVS_LOG(kError, "config", "{}: keeping the current configuration: {}", cause, status.message());
@@ -215,6 +221,7 @@ void reload(const char* cause, const std::vector<std::string>& arguments, const 
   reload_master_keys(cause, line->config.encryption, key_sources, server);
   server->set_policies(history_limits(line->config.history),
                        membership_policy(line->config.membership));
+  record_history(running.data_dir, line->config.history);
   set_load_options(line->config.load, server->load_options());
   for (const std::string& warning : line->config.warnings) KVS_LOG(kWarn, "config", "{}", warning);
   std::string restart;
@@ -301,7 +308,6 @@ int serve(const CommandLine& line, node::runtime::ProcessOptions options, tls::S
   boost::asio::steady_timer tls_timer(loop);
   if (tls->table() != nullptr) refresh_periodically(tls, &tls_timer);
   connect_tls(tls, &options);
-  if (line.has_detailed_exit_code) options.repairs = false;  // its supervisor does that
 
   const Notifier notifier;
   HealthReporter reporter(notifier, &loop, line.config.compatibility == "etcd");
@@ -332,6 +338,7 @@ int serve(const CommandLine& line, node::runtime::ProcessOptions options, tls::S
     return report_error(s.message(), was_stopped ? 0 : exit_code_of(s, line));
   }
   early_stop.reset();
+  record_history(line.config.data_dir, line.config.history);
   for (const auto& [name, address] : server.api_addresses()) {
     KVS_LOG(kInfo, "server", "ready api={} address={} raft={}", name, address,
             server.raft_address());
@@ -373,6 +380,25 @@ Status fit_to_limits(Config* config, Loader* loader) {
   return Status();
 }
 
+// Ends --check-config, after the settings and the plugins have passed.
+int report_check(const Config& config, const node::runtime::ProcessOptions& options,
+                 const std::vector<EngineChange>& changes) {
+  Status status = check_etcd_data(config);
+  if (status.ok()) status = check_data_dir(options);
+  if (!status.ok()) return report_error("a start will fail: " + status.message(), 1);
+  print_result("the configuration is valid");
+  for (const EngineChange& change : changes) report_error(change.describe(config), 0);
+  return 0;
+}
+
+// Only a warning, because a single node works without it.
+void warn_of_own_host(const tls::Service& tls, Config* config) {
+  const std::string& address =
+      config->advertise_address.empty() ? config->bind_address : config->advertise_address;
+  if (const Status s = tls.check_own_host(parse_address(address).value().host); !s.ok())
+    config->warnings.push_back("other nodes will refuse this one, because " + s.message());
+}
+
 int run_with_plugins(const CommandLine& line, const std::vector<std::string>& arguments,
                      Loader* loader, Services* services, Metrics* metrics, tls::Service* tls,
                      LogOutput* log) {
@@ -402,7 +428,8 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
     const Result<CommandLine> current = read_command_line(arguments);
     return load_master_keys((current ? current->config : config).encryption, &key_sources);
   };
-  warn_about_variables(environ, &config);
+  if (line.has_detailed_exit_code) options->repairs = false;  // its supervisor does that
+  warn_of_own_host(*tls, &config);
   for (const std::string& warning : config.warnings) KVS_LOG(kWarn, "config", "{}", warning);
   if (line.action == Action::kSalvage) {
     status = salvage(std::move(*options), line.salvage);
@@ -410,13 +437,7 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
     print_result("saved " + line.salvage.file);
     return 0;
   }
-  if (!opens_data) {
-    if (Status s = check_etcd_data(config); !s.ok())
-      return report_error("no setting is wrong, but " + s.message(), 1);
-    print_result("the configuration is valid");
-    for (const EngineChange& change : changes) report_error(change.describe(config), 0);
-    return 0;
-  }
+  if (!opens_data) return report_check(config, *options, changes);
   node::runtime::AuditLog audit(make_audit_options(config), metrics->table());
   if (!config.audit.file.empty()) {
     if (Status s = audit.start(); !s.ok()) return report_error(s.message(), 1);
@@ -472,6 +493,16 @@ int run(const CommandLine& line, const std::vector<std::string>& arguments) {
   return exit_code;
 }
 
+// Prints all reasons for which the node would be less protected than its user expects.
+bool refuses_unsafe_settings(CommandLine* line) {
+  std::vector<Status> errors = check_variables(environ, &line->config);
+  if (line->action == Action::kRun || line->action == Action::kCheckConfig) {
+    if (Status s = check_exposure(line->config); !s.ok()) errors.push_back(std::move(s));
+  }
+  for (const Status& error : errors) report_error(error.message(), kExitUsage);
+  return !errors.empty();
+}
+
 }  // namespace
 
 int run_daemon(const std::vector<std::string>& arguments, const Program& which) {
@@ -479,7 +510,8 @@ int run_daemon(const std::vector<std::string>& arguments, const Program& which) 
   signal(SIGPIPE, SIG_IGN);
   Result<CommandLine> line = read_command_line(arguments);
   if (!line) return report_error(line.status().message(), kExitUsage);
-  if (line->action != Action::kExit) return run(*line, arguments);
+  if (line->action != Action::kExit)
+    return refuses_unsafe_settings(&*line) ? kExitUsage : run(*line, arguments);
   std::fputs(line->output.c_str(), stdout);
   return 0;
 }

@@ -193,7 +193,7 @@ wire::Zone zone_of(const Config& config) {
 
 node::HistoryLimits history_limits(const HistoryConfig& config) {
   if (config.keep == "until_compacted") return node::kKeepUntilCompacted;
-  return {config.keep_revisions, config.keep_ms, config.bytes_max};
+  return {config.keep_revisions, config.keep_ms, config.bytes_max, !config.is_keep_named};
 }
 
 void set_load_options(const LoadConfig& config, node::runtime::LoadOptions* out) {

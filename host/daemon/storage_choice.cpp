@@ -25,10 +25,6 @@ std::string name_of(const std::string& id, const char* otherwise, Loader* loader
 std::string EngineChange::describe(const Config& config) const {
   const std::string change =
       fmt::format("the {} in {} from {} to {}", role, config.data_dir, old_id, new_id);
-  if (!config.convert_storage)
-    return "warning: a start will fail with this data directory: set convert_storage=true to "
-           "convert " +
-           change;
   if (!old_plugin.empty()) return "the next start will convert " + change;
   return fmt::format("cannot convert {}: put the old plugin into {}", change, config.plugin_dir);
 }

@@ -15,7 +15,7 @@ struct EngineChange {
   std::string old_id, new_id;
   std::string old_plugin;  // its name in plugin_dir; empty if it is not there
 
-  // Returns what a start will do about it.
+  // Returns what a start with convert_storage will do about it.
   std::string describe(const Config& config) const;
 };
 

@@ -197,6 +197,7 @@ void translate(const Environment& environment, Translation* t) {
   t->set("data-dir", "data_dir", data_dir);
   // No flag of etcd changes these.
   t->set("name", "compatibility", "etcd");
+  t->set("name", "insecure", true);
   t->set("name", "auth.open_metrics", true);
   t->set("name", "tls.allow_readable_keys", true);
   Json options = {{"emulated_version", kEtcdVersion},

@@ -60,6 +60,8 @@ constexpr FlagGroup kFlagGroups[] = {
     {kUsed, "peer-client-cert-auth?", "Verify the certificates of members; a CA implies it"},
     {kUsed, "peer-cert-allowed-cn", "Names, one of which the certificate of a member must have"},
     {kUsed, "peer-cert-allowed-hostname", "The same"},
+    {kUsed, "peer-skip-client-san-verification?",
+     "Accept the certificate of a member from any address"},
     {kUsed, "peer-crl-file", "Revoked certificates; the same file as for clients"},
     {kUsed, "peer-auto-tls?", "Encrypt connections between members, and verify nothing"},
     {kUsed, "cipher-suites", "Allowed cipher suites of TLS 1.2"},
@@ -93,7 +95,7 @@ constexpr FlagGroup kFlagGroups[] = {
     {kIgnored, "unsafe-no-fsync?=false", "kvstore always syncs its log"},
     {kIgnored,
      "pre-vote?=true enable-grpc-gateway?=true socket-reuse-address?=true "
-     "peer-skip-client-san-verification?=true",
+     "enable-lease-checkpoint?=true enable-lease-checkpoint-persist?=true",
      "it is always on"},
     {kIgnored,
      "initial-election-tick-advance?=true grpc-keepalive-min-time grpc-keepalive-interval "
@@ -104,8 +106,6 @@ constexpr FlagGroup kFlagGroups[] = {
      "initial-corrupt-check?=false corrupt-check-time=0s compact-hash-check-enabled?=false "
      "compact-hash-check-time",
      "set integrity.mode to verify and compare the members in the background"},
-    {kIgnored, "enable-lease-checkpoint?=false enable-lease-checkpoint-persist?=false",
-     "set leases.checkpoint_ms, or a new leader restarts the TTL of each lease"},
     {kIgnored, "feature-gates", "kvstore has no feature gates"},
     {kIgnored, "max-learners", "only the total of 64 members is limited"},
     {kIgnored, "bcrypt-cost", "passwords are hashed with yescrypt; see auth.hash_cost"},

@@ -15,8 +15,8 @@
 #include "host/config_checks.hpp"
 #include "host/etcd/flag_table.hpp"
 #include "host/etcd/go_syntax.hpp"
-#include "host/lost_settings.hpp"
 #include "host/spelling.hpp"
+#include "host/variables.hpp"
 
 namespace kvstore::host::etcd {
 namespace {

@@ -148,11 +148,9 @@ void translate_peer_tls(bool has_tls, Translation* t) {
   t->copy("peer-trusted-ca-file", "tls.ca_file");
   t->set("peer-trusted-ca-file", "tls.unnamed_peers", true);
   t->copy("peer-crl-file", "tls.crl_file");
-  if (!translate_allowed_names("peer", t) && !t->is_on("peer-skip-client-san-verification"))
-    t->warn("peer-trusted-ca-file",
-            "admits its certificates from any address, unlike in etcd. If the CA also signs for "
-            "other servers, set --peer-cert-allowed-cn; otherwise "
-            "--peer-skip-client-san-verification ends this warning");
+  translate_allowed_names("peer", t);
+  t->set("peer-skip-client-san-verification", "tls.verify_peer_hosts",
+         t->is_on("peer-skip-client-san-verification") ? "outgoing" : "all");
 }
 
 void translate_client_tls(bool has_tls, Translation* t) {
@@ -433,6 +431,9 @@ void translate_clients(const Json& options, Json* apis, Translation* t) {
   std::ranges::copy(urls_of("listen-client-http-urls", t), std::back_inserter(clients));
   apis->push_back(api_entry("grpc", "listen-client-urls", clients, options, t));
   apis->back()["advertise"] = advertised_client_address(clients[0], t);
+  // The plugin warns of the other addresses.
+  if (!clients[0].has_tls && !clients[0].tcp.is_loopback())
+    t->warn("listen-client-urls", "serves other machines without TLS at " + clients[0].address());
 
   const std::vector<Url> metrics = urls_of("listen-metrics-urls", t);
   if (!metrics.empty()) {

@@ -46,6 +46,7 @@ class Context {
   // Checks only the revocation lists and the identity.
   Verdict identify(uint32_t role, X509* certificate) const;
 
+  const TlsConfig& config() const { return policy_->config; }
   SSL_CTX* ssl(uint32_t role) const { return part(role).ssl.get(); }
   // Returns kvs_tls_material.flags.
   uint32_t flags(uint32_t role) const;

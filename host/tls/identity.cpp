@@ -28,15 +28,6 @@ Status refused(std::string why) {
   return {Code::kUnauthenticated, std::move(why)};
 }
 
-std::string text_of(const ASN1_STRING* string) {
-  unsigned char* utf8 = nullptr;
-  const int size = ASN1_STRING_to_UTF8(&utf8, string);
-  std::string text;
-  if (size > 0) text.assign(reinterpret_cast<char*>(utf8), static_cast<size_t>(size));
-  OPENSSL_free(utf8);
-  return text;
-}
-
 bool has_control_character(const std::string& text) {
   return std::any_of(text.begin(), text.end(),
                      [](unsigned char c) { return c < 0x20 || c == 0x7f; });
@@ -68,18 +59,7 @@ Result<Names> names_of(const X509* certificate) {
 bool matches_one(const Names& names, const std::string& pattern) {
   const std::string value = pattern.substr(pattern.find('=') + 1);
   if (pattern.starts_with("CN=")) return !names.common.empty() && names.common.back() == value;
-  if (pattern.starts_with("SAN=")) {
-    constexpr unsigned kFlags =
-        X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS;
-    const int as_address = X509_check_ip_asc(names.certificate, value.c_str(), 0);
-    if (as_address >= 0) return as_address == 1;
-    const auto has_host = [&](size_t size) {
-      return X509_check_host(names.certificate, value.c_str(), size, kFlags, nullptr) == 1;
-    };
-    // To OpenSSL, a leading dot would mean any subdomain.
-    if (value.starts_with('.')) return false;
-    return has_host(value.size()) || (value.ends_with('.') && has_host(value.size() - 1));
-  }
+  if (pattern.starts_with("SAN=")) return is_for_host(names.certificate, value);
   for (const auto* list : {&names.uris, &names.hosts, &names.common}) {
     for (const std::string& name : *list) {
       if (::fnmatch(pattern.c_str(), name.c_str(), 0) == 0) return true;
@@ -158,6 +138,28 @@ Result<std::string> client_principal(const Names& names, const Identity& id, con
 }
 
 }  // namespace
+
+std::string text_of(const ASN1_STRING* string) {
+  unsigned char* utf8 = nullptr;
+  const int size = ASN1_STRING_to_UTF8(&utf8, string);
+  std::string text;
+  if (size > 0) text.assign(reinterpret_cast<char*>(utf8), static_cast<size_t>(size));
+  OPENSSL_free(utf8);
+  return text;
+}
+
+bool is_for_host(X509* certificate, const std::string& host) {
+  constexpr unsigned kFlags =
+      X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS;
+  const int as_address = X509_check_ip_asc(certificate, host.c_str(), 0);
+  if (as_address >= 0) return as_address == 1;
+  const auto has_host = [&](size_t size) {
+    return X509_check_host(certificate, host.c_str(), size, kFlags, nullptr) == 1;
+  };
+  // To OpenSSL, a leading dot would mean any subdomain.
+  if (host.starts_with('.')) return false;
+  return has_host(host.size()) || (host.ends_with('.') && has_host(host.size() - 1));
+}
 
 Result<std::string> principal_of(const X509* certificate, uint32_t role, const Policy& policy) {
   const Result<Names> names = names_of(certificate);

@@ -16,6 +16,12 @@ struct Policy {
 
 inline constexpr size_t kNameBytesMax = 128;
 
+// Returns a name of a certificate as UTF-8.
+std::string text_of(const ASN1_STRING* string);
+
+// Returns true if an alternative name of the certificate covers this host name or IP address.
+bool is_for_host(X509* certificate, const std::string& host);
+
 // Returns the principal for a role, see kvs_tls.principal.  Does not verify the certificate.
 // UNAUTHENTICATED if the role does not accept it.  The message continues "the certificate ...".
 Result<std::string> principal_of(const X509* certificate, uint32_t role, const Policy& policy);

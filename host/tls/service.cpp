@@ -6,6 +6,7 @@
 #include <fmt/core.h>
 
 #include "base/log.hpp"
+#include "host/tls/peer_host.hpp"
 #include "host/tls/table.hpp"
 
 namespace kvstore::host::tls {
@@ -223,6 +224,12 @@ Status Service::load() {
   }
   std::shared_ptr<const Context> waiting;
   return impl_->load_changes(std::time(nullptr), &waiting).status();
+}
+
+Status Service::check_own_host(const std::string& host) const {
+  if (impl_ == nullptr || !impl_->shared.policy.config.verifies_hosts(/*is_outgoing=*/true))
+    return Status();
+  return check_dialled_host(impl_->shared.registry.context()->material()->chain[0].get(), host);
 }
 
 const kvs_tls* Service::table() const {

@@ -49,6 +49,8 @@ class Service {
 
   // Reads and checks the files.
   Status load();
+  // After load(): fails if peers with these settings would refuse this node when they dial `host`.
+  Status check_own_host(const std::string& host) const;
   // Returns the extension, or null if TLS is off.  The table is [any-thread].
   const kvs_tls* table() const;
 

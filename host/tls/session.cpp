@@ -11,6 +11,8 @@
 #include <openssl/err.h>
 #include <sys/socket.h>
 
+#include "host/tls/peer_host.hpp"
+
 namespace kvstore::host::tls {
 namespace {
 
@@ -213,6 +215,7 @@ Session::Session(Registry* registry, const HandshakeMetrics* metrics, Side side,
       metrics_(metrics),
       side_(side),
       fd_(fd),
+      dialled_host_(side == Side::kDialledPeer ? server_name : ""),
       protocols_(std::move(protocols)),
       context_(registry->context()),
       entry_(registry, fd),
@@ -299,13 +302,24 @@ kvs_status Session::handshake(kvs_tls_progress* out, kvs_error* err) {
     if (socket_errno_ != 0) fail(Code::kUnreachable, std::strerror(socket_errno_));
   } else if (result != 1) {
     out->want = KVS_TLS_WANT_READ;
-  } else if (admit()) {
+  } else if (verify_host() && admit()) {
     established_ = true;
     (SSL_session_reused(ssl_.get()) == 1 ? metrics_->resumed : metrics_->full).add(1);
     context_.reset();
     std::string().swap(chain_);
   }
   return failure_.ok() ? KVS_OK : report(err);
+}
+
+// This follows the handshake, so that only the holder of a valid key can cause a lookup.
+bool Session::verify_host() {
+  const TlsConfig& config = context_->config();
+  if (side_ == Side::kClient || !config.verifies_hosts(side_ == Side::kDialledPeer)) return true;
+  X509* const certificate = SSL_get0_peer_certificate(ssl_.get());
+  const Status status = side_ == Side::kDialledPeer ? check_dialled_host(certificate, dialled_host_)
+                                                    : check_source_host(certificate, fd_);
+  if (!status.ok()) fail(status.code(), status.message());
+  return status.ok();
 }
 
 void Session::restore_chain() {

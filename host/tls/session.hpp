@@ -52,6 +52,7 @@ class Session {
   void on_handshake_message(std::span<char> message) noexcept;
   int on_verify(X509_STORE_CTX* check) noexcept;
 
+  bool verify_host();
   bool admit();
   void restore_chain();
   void encrypt(std::span<const kvs_slice> parts);
@@ -65,6 +66,7 @@ class Session {
   const HandshakeMetrics* const metrics_;
   const Side side_;
   const int fd_;
+  const std::string dialled_host_;
   const std::string protocols_;
   std::shared_ptr<const Context> context_;  // during the handshake
   std::string chain_;                       // of the other side, as DER; during the handshake

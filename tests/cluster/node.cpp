@@ -144,6 +144,7 @@ void Node::set_place(std::string host, int network) {
   network_ = network;
   places_["--bind-address"] = host_ + ":" + std::to_string(raft_port_);
   places_.erase("--http-port");
+  set_environment("KVSTORE_INSECURE", "true");
   set("apis.0.listen=" + host_ + ":" + std::to_string(http_port_));
 }
 

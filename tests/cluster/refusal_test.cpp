@@ -279,6 +279,7 @@ TEST_CASE("a-data-directory-of-the-other-engine-or-node") {
   cluster.put("k", "v");
   node.stop();
   node.set_engine("sqlite");
+  node.set("convert_storage=false");
   expect_refused_start(node, {"log-file", "storage-sqlite"});
   node.set_engine("default");
   node.replace("--node-id", "other");

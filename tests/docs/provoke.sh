@@ -15,7 +15,7 @@ client get a
 server
 server --node-id node1 --set raft.hearbeat_ms=1
 server --node-id node1 --bind-address 0.0.0.0:7001
-server --node-id node1 --bind-address 192.0.2.1:7001
+server --node-id node1 --bind-address 192.0.2.1:7001 --insecure
 
 # Requests to one node.
 start_node 1 --bootstrap
@@ -50,7 +50,7 @@ stop_node 1
 server --node-id node9 --data-dir d2 --set encryption.key=file:right.key
 server --node-id node2 --data-dir d2
 server --node-id node2 --data-dir d2 --set encryption.key=file:wrong.key
-server --node-id node2 --data-dir d2 --set encryption.key=file:right.key --set state.plugin=storage-sqlite
+server --node-id node2 --data-dir d2 --set encryption.key=file:right.key --set state.plugin=storage-sqlite --set convert_storage=false
 rm -r d2/log
 server --node-id node2 --data-dir d2 --set encryption.key=file:right.key
 echo checksum >d2/DAMAGED

@@ -2,6 +2,7 @@
 
 Method: real clusters with certificates like kubeadm's, which have no URI of kvstore.
 """
+import contextlib
 import socket
 import ssl
 import subprocess
@@ -16,7 +17,7 @@ from harness.pki import CLIENT, SERVER, Pki, write
 def with_certificates(nodes, clients, peers):
     for node in nodes:
         node.api_dir = clients.node(node.name, names=["127.0.0.1"], usages=[SERVER])
-        for role, folder in [("", node.api_dir), ("peer-", peers.node(node.name, names=[]))]:
+        for role, folder in [("", node.api_dir), ("peer-", peers.node(node.name, names=["127.0.0.1"]))]:
             node.flags |= {f"{role}cert-file": folder / "node.crt", f"{role}key-file": folder / "node.key",
                            f"{role}trusted-ca-file": folder / "ca.crt"}
         node.tls = clients.user("root", names=[])
@@ -73,6 +74,34 @@ def test_a_client_of_the_same_ca_is_not_a_peer():
         except ssl.SSLError as error:
             assert "CERTIFICATE" in error.reason, error
         assert "peer_names" in run(*node.command()[2:], "--peer-cert-allowed-cn=m*", code=2)[1]
+
+
+def test_a_peer_must_come_from_an_address_of_its_certificate():
+    pki = Pki()
+    for skips, names, is_refused in [("false", ["127.0.0.9"], True), ("true", ["127.0.0.9"], False),
+                                     ("false", ["127.0.0.9", "localhost"], False), ("false", [], False)]:
+        with members(flags={"peer-skip-client-san-verification": skips}, scheme="https") as (node,):
+            with_certificates([node], pki, pki)
+            start(node)
+            context = tls_context(pki.client(pki.node_certificate("other", names=names)))
+            with handshake(node.raft_address, context) as connection:
+                connection.sendall(b"not a frame")
+                with contextlib.suppress(OSError):
+                    while connection.recv(4096):
+                        pass
+            node.stop()
+            equal("has no name for 127.0.0.1" in node.log(), is_refused)
+
+
+def test_a_dialled_peer_needs_a_certificate_for_its_host():
+    pki = Pki()
+    with members(2, {"peer-skip-client-san-verification": "true"}, "https") as nodes:
+        with_certificates(nodes, pki, pki)
+        pki.node_certificate("m1", names=["127.0.0.9"]).install(nodes[1].flags["peer-cert-file"].parent, "node")
+        assert "other nodes will refuse this one" in run(*nodes[1].command()[2:], "--check-config")[1]
+        for node in nodes:
+            node.start()
+        wait_for("the refusal", lambda: "is not valid for 127.0.0.1" in nodes[0].log())
 
 
 def test_an_allowed_name_matches_only_its_own_kind():

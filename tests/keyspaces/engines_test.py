@@ -19,7 +19,7 @@ TOUR = [SQLITE, ("storage-lmdb", "storage-lmdb"), ("storage-leveldb", "storage-l
 
 
 def choose(node, engines):
-    node.settings |= {"log.plugin": str(engines[0]), "state.plugin": str(engines[1]), "convert_storage": True}
+    node.settings |= {"log.plugin": str(engines[0]), "state.plugin": str(engines[1])}
 
 
 def run(node, *flags, code=0):
@@ -81,7 +81,7 @@ def test_a_refusal_changes_no_file():
         node.kill()
         choose(node, SQLITE)
         refuses("the next start will convert the state", "--check-config", code=0)
-        refuses("a start will fail", "--check-config", "--set=convert_storage=false", code=0)
+        refuses("a start will fail", "--check-config", "--set=convert_storage=false")
         refuses("set convert_storage=true", "--set=convert_storage=false")
         refuses("", f"--salvage={cluster.dir}/snapshot", code=0)
 
@@ -176,7 +176,7 @@ def test_a_copy_that_outgrows_the_disk_is_deleted():
         used = sum(file.stat().st_blocks * 512 for file in node.data_dir.rglob("*"))
         command, original, node.data_dir = node.command, node.data_dir, small
         script = f"""
-            convert() {{ "$@" --set=state.plugin=storage-sqlite --set=convert_storage=true || test $? = 1; }}
+            convert() {{ "$@" --set=state.plugin=storage-sqlite || test $? = 1; }}
             cp -a {original}/. {small}
             convert "$@" --set=limits.disk_reserve_bytes=330MiB
             diff -r {original} {small}

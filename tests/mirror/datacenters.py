@@ -56,6 +56,7 @@ class Datacenter:
         cluster = Cluster(size, options={"max_connections": 1000}, **arguments)
         cluster.host = self.host
         for node in cluster.nodes:
+            node.settings["insecure"] = True
             node.settings["apis"] = [
                 {"name": "http", "plugin": "api-http", "listen": f"0.0.0.0:{node.http_port}"},
                 {"name": "grpc", "plugin": "api-grpc", "listen": node.address}]

@@ -48,7 +48,7 @@ TEST_CASE_FIXTURE(PartFixture, "SnapshotTransfers: the sender waits until the in
 TEST_CASE_FIXTURE(PartFixture, "HistoryCompactor: one compaction is in flight at a time") {
   lead();
   report([](AppliedReport& applied) { applied.revision = applied.compacted_revision = 5; });
-  HistoryCompactor history(ctx, proposer, reserve);
+  HistoryCompactor history(ctx, peers, proposer, reserve);
   history.maybe_compact();
   history.maybe_compact();
   CHECK(uncommitted() == 1);

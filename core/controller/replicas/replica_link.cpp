@@ -112,6 +112,7 @@ void ReplicaLink::report_peer(raft::NodeId id) {
                         host.handshake.api_addresses, host.handshake.plugins, level(), level()},
                        {});
     handshake.zone = host.handshake.zone;
+    handshake.keeps_history = host.handshake.keeps_history;
     if (std::exchange(peers_[id].handshake, handshake) != handshake) node_->on_handshake(handshake);
   }
   const auto told = peers_.find(id);

@@ -45,9 +45,13 @@ Status check_not_corrupt(const AppliedReport& state) {
 
 }  // namespace
 
-HistoryCompactor::HistoryCompactor(const Context& ctx, Proposer& proposer,
-                                   const DiskReserve& reserve)
-    : ctx_(ctx), proposer_(proposer), reserve_(reserve), retention_(ctx.options().history) {
+HistoryCompactor::HistoryCompactor(const Context& ctx, const PeerDirectory& peers,
+                                   Proposer& proposer, const DiskReserve& reserve)
+    : ctx_(ctx),
+      peers_(peers),
+      proposer_(proposer),
+      reserve_(reserve),
+      retention_(ctx.options().history) {
   on_state_replaced();
 }
 
@@ -61,11 +65,23 @@ void HistoryCompactor::on_applied() {
   maybe_compact();
 }
 
+// A new or rebuilt member may lack the setting of the others.  As a leader, it has the handshakes
+// of a majority.
+bool HistoryCompactor::yields_to_a_member() const {
+  if (!ctx_.options().history.yields_to_members || ctx_.raft().any_space_low()) return false;
+  return std::ranges::any_of(ctx_.membership().members(), [this](const MemberInfo& member) {
+    const PeerInfo* peer = peers_.find(member.id);
+    return peer != nullptr && peer->handshake.keeps_history;
+  });
+}
+
 void HistoryCompactor::maybe_compact() {
   if (compaction_proposed_ || ctx_.draining() || !ctx_.leads() || !ctx_.raft().leader_ready())
     return;
   retention_.set_bytes_max(reserve_.history_bytes_max());
   std::optional<kv::Compact> due = retention_.due(proposer_.log_time_ms());
+  // A compaction that has begun must still be finished.
+  if (due && !ctx_.applied().removal_pending() && yields_to_a_member()) due.reset();
   if (!due && ctx_.options().history == kKeepUntilCompacted)
     due = compaction_of_source(ctx_.applied());
   if (!due && ctx_.now_ms() >= grace_from_ms_ + kWatchGraceMs) due = compaction_for_quota(ctx_);

@@ -3,6 +3,7 @@
 
 #include "node/context.hpp"
 #include "node/maintenance/history_retention.hpp"
+#include "node/members/peer_directory.hpp"
 #include "node/requests/disk_reserve.hpp"
 #include "node/requests/proposer.hpp"
 
@@ -10,7 +11,8 @@ namespace kvstore::node {
 
 class HistoryCompactor {
  public:
-  HistoryCompactor(const Context& ctx, Proposer& proposer, const DiskReserve& reserve);
+  HistoryCompactor(const Context& ctx, const PeerDirectory& peers, Proposer& proposer,
+                   const DiskReserve& reserve);
 
   // The verbs admin.compact and admin.bump-revision.
   void compact(ControlPtr control);
@@ -23,7 +25,10 @@ class HistoryCompactor {
   void on_state_replaced() { retention_.reset(ctx_.applied()); }
 
  private:
+  bool yields_to_a_member() const;
+
   const Context& ctx_;
+  const PeerDirectory& peers_;
   Proposer& proposer_;
   const DiskReserve& reserve_;
 

@@ -19,6 +19,8 @@ struct HistoryLimits {
   uint64_t keep_revisions = 10'000;
   uint64_t keep_ms = 60 * 60 * 1000;
   uint64_t bytes_max = 256 << 20;
+  // These are only defaults, which do not apply while another member has kKeepUntilCompacted.
+  bool yields_to_members = false;
   bool operator==(const HistoryLimits&) const = default;
 };
 // Limits that are never reached.  Only admin.compact and a nearly full disk discard history.

@@ -12,7 +12,12 @@ Status with_role(const char* role, const PluginUse& plugin, const Status& status
   return {status.code(), fmt::format("{} ({}): {}", role, plugin.id, status.message())};
 }
 
-Status check_engines(const ReplicaOptions& options, const IdentityFile& known) {
+Status check_identity(const ReplicaOptions& options, const std::string& name,
+                      const IdentityFile& known) {
+  if (known.name != name) {
+    return invalid(fmt::format("the data directory {} belongs to node '{}', not '{}'",
+                               options.data_dir, known.name, name));
+  }
   for (const auto& [role, was, is] :
        {std::tuple{"log", &known.log_plugin, &options.log.id},
         std::tuple{"state", &known.state_plugin, &options.state.id}}) {
@@ -23,10 +28,6 @@ Status check_engines(const ReplicaOptions& options, const IdentityFile& known) {
                         "one and set convert_storage=true",
                         role, options.data_dir, *was, *is)};
   }
-  return Status();
-}
-
-Status check_feature_level(const ReplicaOptions& options, const IdentityFile& known) {
   if (known.feature_level <= options.node.feature_level_max) return Status();
   return {Code::kIncompatible,
           fmt::format("the data has feature level {}, but this version of kvstore supports at most "

@@ -13,11 +13,10 @@ namespace kvstore::node::runtime {
 // Adds the role and the id of a plugin to its error.
 Status with_role(const char* role, const PluginUse& plugin, const Status& status);
 
-// INCOMPATIBLE if other storage plugins wrote the directory.
-Status check_engines(const ReplicaOptions& options, const IdentityFile& known);
-
-// INCOMPATIBLE if the directory's cluster has a higher feature level than this version supports.
-Status check_feature_level(const ReplicaOptions& options, const IdentityFile& known);
+// INVALID if the directory belongs to another node than `name`.  INCOMPATIBLE if other storage
+// plugins wrote it, or if its cluster has a higher feature level than this version supports.
+Status check_identity(const ReplicaOptions& options, const std::string& name,
+                      const IdentityFile& known);
 
 // Returns the error for stores without node.json.
 Status lacks_identity(const std::string& data_dir);

@@ -71,8 +71,8 @@ def test_a_replaced_section():
 
 def test_variables_of_the_server():
     with shell() as sh:
-        sh.check(AUTH_REQUIRED="true", text="use KVSTORE_SET=auth.required=")
-        sh.check(HOLD_FEATURE_LEVLE="true", text="did you mean KVSTORE_HOLD_FEATURE_LEVEL?")
+        sh.check(AUTH_REQUIRED="true", code=2, text="use KVSTORE_SET=auth.required=")
+        sh.check(HOLD_FEATURE_LEVLE="true", code=2, text="did you mean KVSTORE_HOLD_FEATURE_LEVEL?")
         sh.check("--set=encryption.key=env:KVSTORE_KEY", KEY=base64.b64encode(bytes(32)), TOKEN="t",
                  BACKUP="b", PORT="tcp://10.0.0.1:1", SERVICE_HOST="10.0.0.1", SERVICE_PORT_HTTP="1",
                  PORT_1_TCP_ADDR="10.0.0.1", PEER_PORT="tcp://10.0.0.1:1")

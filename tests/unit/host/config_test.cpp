@@ -225,14 +225,6 @@ TEST_CASE("constraints between keys") {
       0);
 }
 
-TEST_CASE("an API that listens beyond loopback causes a warning") {
-  Config c = with("apis.0.listen", "0.0.0.0:8081");
-  REQUIRE(c.warnings.size() == 1);
-  CHECK(c.warnings[0].find("API api-http listens on 0.0.0.0:8081 without TLS") == 0);
-  CHECK(with("apis.0.listen", "[::1]:8081").warnings.empty());
-  CHECK(with("apis.0.listen", "localhost:8081").warnings.empty());
-}
-
 TEST_CASE("a rate limit that can never apply causes a warning") {
   using Warnings = std::vector<std::string>;
   const auto warnings = [](const char* limits) { return with("load.limits", limits).warnings; };
