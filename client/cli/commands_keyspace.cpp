@@ -111,6 +111,7 @@ int run_keyspace_create(const Options& options, client::Client& client, Io& io) 
     print_json_text(options, io, created->json);
   } else if (serves) {
     io.out << "OK keyspace " << wanted.name << " on " << replicas_text(*created) << '\n';
+    if (created->status == "degraded") io.err << escape(problem_of(*created)) << '\n';
   } else {
     print_keyspaces({*created}, io);
   }
@@ -140,6 +141,8 @@ int run_keyspace_get(const Options& options, client::Client& client, Io& io) {
                           format_bytes(settings.history_bytes_max.value_or(0)));
   }
   io.out << '\n';
+  if (sdk::parse_json<Json>(found->json)["pinned"] == true)
+    io.out << "placement   pinned to its nodes until a rebalance\n";
   return kExitDone;
 }
 
@@ -166,29 +169,8 @@ client::Result<client::ResponseInfo> delete_if_empty(client::Client& client,
   return client::Error{client::ErrorKind::kRefused, "not_empty", "the keyspace " + has};
 }
 
-// A keyspace serves without `default`, so a majority that is cut off goes on after the deletion.
-void warn_of_silent_majority(client::Client& client, const std::string& name, Io& io) {
-  const auto found = client.get_keyspace(name);
-  if (!found) return;
-  std::vector<std::string> silent;
-  size_t voters = 0;
-  for (const client::Keyspace::Replica& replica : found->replicas) {
-    if (replica.state == "unreachable" || replica.state == "leaving")
-      silent.push_back(replica.node_id);
-    if (replica.state == "voter") ++voters;
-  }
-  if (silent.size() <= voters || !found->leader.empty()) return;
-  io.err << escape(fmt::format(
-                "kvstore-client: warning: a node that is frozen or cut off can still accept writes "
-                "in '{}', "
-                "and loses them when it learns of the deletion. Stop those that do not respond: {}",
-                name, fmt::join(silent, ", ")))
-         << '\n';
-}
-
 int run_keyspace_delete(const Options& options, client::Client& client, Io& io) {
   const std::string& name = options.keyspaces.keyspace.name;
-  if (options.force) warn_of_silent_majority(client, name, io);
   const auto done = options.force ? client.delete_keyspace(name) : delete_if_empty(client, name);
   if (!done) {
     client::Error error = done.error();
@@ -222,7 +204,8 @@ int run_member_replace(const Options& options, client::Client& client, Io& io) {
 }
 
 void add_settings(CLI::App& command, client::KeyspaceSettings& settings) {
-  add_number(command, "--replicas", settings.replicas, "Number of replicas, 1 to 7 (default: 3)");
+  add_number(command, "--replicas", settings.replicas,
+             "Number of replicas, 1 to 7 (default: one for each node, up to 3)");
   add_number(command, "--keys-max", settings.keys_max, "Maximum number of keys; 0: no limit");
   add_size(command, "--bytes-max", settings.bytes_max,
            "Maximum size of the keys and their values, such as 1GiB; 0: no limit");
@@ -269,7 +252,9 @@ void add_keyspace_commands(CLI::App& app, Options& options) {
 
   CLI::App& create = add("create", run_keyspace_create, "Create a keyspace");
   add_settings(create, given.keyspace.settings);
-  create.add_option("--nodes", given.keyspace.nodes, "Its nodes (default: the emptiest)")
+  create
+      .add_option("--nodes", given.keyspace.nodes,
+                  "Pin it to these nodes (default: spread over zones)")
       ->delimiter(',')
       ->allow_extra_args(false)
       ->type_name("NODE[,NODE]");
@@ -285,9 +270,9 @@ void add_keyspace_commands(CLI::App& app, Options& options) {
   CLI::App& move = with_wait(
       add("move", run_keyspace_move, "Move one replica to another node, or back to cancel a move"));
   add_node(move, "FROM", given.from, "The node that has the replica")->required();
-  add_node(move, "TO", given.to, "Its new node, or FROM to build it again (default: the emptiest)");
+  add_node(move, "TO", given.to, "Its new node, or FROM to build it again (default: the best)");
   with_wait(add_command(group, options, "rebalance", run_rebalance,
-                        "Even out the replicas and the leaders of the nodes"));
+                        "Even out the replicas and the leaders of the zones and nodes"));
 
   CLI::App& member = *app.get_subcommand("member");
   CLI::App& drain = with_wait(add_command(member, options, "drain", run_member_drain,

@@ -117,7 +117,7 @@ int run_cluster_recover(const Options& options, client::Client& client, Io& io) 
   return print_result(options, io, document, text);
 }
 
-void print_recovery(const std::string& name, const client::Recovery& plan, Io& io) {
+void print_recovery(const client::Recovery& plan, Io& io) {
   const bool restores = plan.survivors.empty();
   if (!restores) print_survivors(plan.survivors, io);
   io.out << fmt::format(
@@ -127,10 +127,8 @@ void print_recovery(const std::string& name, const client::Recovery& plan, Io& i
       restores ? "backup" : "replica", escape(plan.from),
       escape(fmt::format("{}", fmt::join(plan.nodes, ", "))));
   if (plan.nodes.size() < plan.replicas_before) {
-    io.out << fmt::format(
-        "Too few nodes can take a replica. Later, run 'kvstore-client keyspace update {} "
-        "--replicas {}'.\n",
-        name, plan.replicas_before);
+    io.out << fmt::format("It is degraded until there are nodes for all its {} replicas.\n",
+                          plan.replicas_before);
   }
   io.out.flush();
 }
@@ -156,7 +154,7 @@ int run_keyspace_recover(const Options& options, client::Client& client, Io& io)
       client.recover_keyspace(name, {options.keyspaces.from, options.force, options.dry_run,
                                      options.keyspaces.keyspace.restore_on});
   if (!plan) return fail(options, io, plan.error());
-  if (options.format == Format::kTable) print_recovery(name, *plan, io);
+  if (options.format == Format::kTable) print_recovery(*plan, io);
   if (plan->survivors.empty()) {
     io.err << "The old replicas can never come back, even if the restore fails.\n"
               "The keyspace will accept writes, even if it was a standby.\n"

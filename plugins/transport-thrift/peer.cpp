@@ -13,6 +13,9 @@ namespace kvstore::transport_thrift {
 namespace {
 // The DNS timeout can be long, because the link thread is woken if it has other work.
 constexpr std::chrono::milliseconds kLookupLimit{60'000};
+// A node that returns without its data must hear from its cluster before it creates another one.
+// A peer that is down or starting is therefore dialled at least this often.
+constexpr uint32_t kAbsentBackoffMsMax = 200;
 }  // namespace
 
 Peer::Peer(Context& context, kvs_node_id id, std::shared_ptr<Remote> remote)
@@ -145,9 +148,12 @@ bool Peer::dial_lanes(Channels* channels) {
     return true;
   } catch (const Refused& why) {
     report_refused(why);
+    if (why.code() != KVS_E_BUSY) return false;
   } catch (const std::exception& e) {
     report_connect_failure(e.what());
   }
+  backoff_ms_ =
+      std::min(backoff_ms_, std::max(kAbsentBackoffMsMax, context_.settings.backoff_min_ms));
   return false;
 }
 

@@ -7,27 +7,29 @@ import random
 import time
 
 import sites
-from deployment import offers
-from promises import check_restore, claims, scope
+from ledger import UNSTATED
+from promises import check_restore, claims
 from recovery import BULK_PREFIX, DONE_OR_ABSENT, repair, restore_keyspace
 from routes.api import encode
-from workload import adopt, send
+from workload import adopt, is_writable, send
 
 DRAIN_SECONDS = 5  # usually enough; otherwise the removal is refused
 LOADS = {"many": (12_000, 100), "medium": (32, 128 << 10), "large": (128, 128 << 10)}  # keys, and bytes of each value
 
 
 def create(cluster, name, replicas):
+    flags = [] if int(replicas) == UNSTATED else ["--replicas", replicas]
     return (name not in cluster.ledgers
-            and cluster.attempt("keyspace", "create", name, "--replicas", replicas)
-            and adopt(cluster, name))
+            and cluster.attempt("keyspace", "create", name, *flags)
+            and adopt(cluster, name, {int(replicas)}))
 
 
 def delete(cluster, name):
-    if cluster.peers.cut_off:
-        return False  # it might go on serving there: see "Known limitations" in docs/reference/keyspaces.md
-    cluster.ledgers.pop(name, None)
-    return cluster.command("keyspace", "delete", name, "--force").returncode in DONE_OR_ABSENT
+    ledger = cluster.ledgers.pop(name, None)
+    code = cluster.command("keyspace", "delete", name, "--force").returncode
+    if ledger and code == 0 and is_writable(cluster, ledger):
+        cluster.report(1, f"{name} acknowledges a write after its deletion")
+    return code in DONE_OR_ABSENT
 
 
 def recreate(cluster, name, replicas):
@@ -35,9 +37,8 @@ def recreate(cluster, name, replicas):
 
 
 def _start_moves(cluster, *command):
-    flags = ["--wait"] if cluster.features.waits else []
-    if flags and offers("--give-up-after", *command[:2]):
-        flags.append("--give-up-after=5s")  # the faults last until the command ends
+    # The faults last until the command ends.
+    flags = ["--wait", "--give-up-after=5s"] if cluster.features.waits else []
     return cluster.attempt(*command, *flags)
 
 
@@ -50,7 +51,10 @@ def move(cluster, name, target):
 
 
 def resize(cluster, name, replicas):
-    return _start_moves(cluster, "keyspace", "update", name, "--replicas", replicas)
+    is_done = _start_moves(cluster, "keyspace", "update", name, "--replicas", replicas)
+    if ledger := cluster.ledgers.get(name):
+        ledger.wanted = {int(replicas)} | (set() if is_done else ledger.wanted)
+    return is_done
 
 
 def rebalance(cluster):
@@ -115,10 +119,10 @@ def unload(cluster, name):
 
 
 def snapshot(cluster, name):
-    """Saves a snapshot, and restores it as a separate cluster."""
+    """Saves a snapshot, which for `default` is of the whole cluster, and restores it as another."""
     claimed, flags = claims(cluster, name), [] if name == "default" else ["--keyspace", name]
     with cluster.scratch() as folder:
-        done = cluster.command(*flags, "snapshot", "save", *scope(cluster, name), folder / "file")
+        done = cluster.command(*flags, "snapshot", "save", *cluster.key_flags, folder / "file")
         if done.returncode == 0:
             check_restore(cluster, name, claimed, done.stdout, "snapshot", "restore", folder / "file")
     return done.returncode == 0
@@ -131,7 +135,7 @@ def copy(cluster, source, target, node):
         return False
     count = ledger.count
     with cluster.scratch() as folder:
-        cluster.insist("--keyspace", source, "snapshot", "save", folder / "file")
+        cluster.insist("--keyspace", source, "snapshot", "save", *cluster.key_flags, folder / "file")
         if target in cluster.ledgers and not delete(cluster, target):
             return False
         restore_keyspace(cluster, folder / "file", target, node, ledger, count)

@@ -1,7 +1,11 @@
 """Service keys, and the check that revoked ones work nowhere."""
 import json
+import time
 
+from deployment import stretched
 from workload import fetch
+
+REVOCATION_SECONDS = 20  # twice the time for which a node that is cut off trusts its rules
 
 
 def issue(cluster, ledger):
@@ -23,16 +27,18 @@ def revoke(cluster, name):
     if not cluster.attempt("--keyspace", name, "key", "delete", credential["id"]):
         return False
     ledger.revoked[credential["key"]] = ledger.count + 1  # one write may be in progress
+    cluster.revocations[credential["key"]] = time.monotonic()
     issue(cluster, ledger)
     return True
 
 
 def check_revoked(cluster):
-    """A stale read may succeed, unless it shows a write that followed the revocation."""
+    """A stale read may succeed for a while, unless it shows a write that followed the revocation."""
     for name, ledger in cluster.ledgers.items():
         for token, count in ledger.revoked.items():
             for node in cluster.running() + cluster.standbys:
+                is_overdue = time.monotonic() > cluster.revocations[token] + stretched(REVOCATION_SECONDS)
                 error, items = fetch(node, name, token=token, consistency="stale")
-                if not error and (len(ledger.own(items)) > count or
+                if not error and (is_overdue or len(ledger.own(items)) > count or
                                   (node in cluster.nodes and not fetch(node, name, token=token)[0])):
                     cluster.report(7, f"{node.name} serves {name} to a revoked service key")

@@ -32,12 +32,6 @@ ENGINES = {"default": {}, "leveldb": {"storage.plugin": "storage-leveldb"},
            "sqlite": {"storage.plugin": "storage-sqlite"}}
 
 
-@functools.cache
-def offers(word, *command):
-    """Returns false if the programs are too old to have this option or subcommand."""
-    return word in subprocess.run([CLIENT, *command, "--help"], capture_output=True, text=True).stdout.split()
-
-
 def stretched(seconds):
     """Extends a time limit while more than four threads compete for each core."""
     return seconds * max(1, os.getloadavg()[0] / (4 * os.cpu_count()))
@@ -81,10 +75,12 @@ class Deployment(Cluster):
         self.rotten = set()  # nodes that have used up their repair of the day
         self.ledgers = {}  # by name, for the keyspaces that certainly exist
         self.has_had_bulk = False
+        self.revocations = {}  # the time at which each service key was deleted
+        self.key_flags = ["--key-file", new_key(self.dir / "backup.key")] if features.encryption else []
         self.broken = {}  # the first evidence against each promise, by its number
         self.standbys, self.mirrors = [], contextlib.ExitStack()  # see sites.py
         self.peers = SimpleNamespace(cut_off=None)  # with the feature `relays`, their Peers
-        self._client, self._numbers = [CLIENT, *(["--tls", self.tls] if pki else [])], itertools.count(1)
+        self.client, self._numbers = [CLIENT, *(["--tls", self.tls] if pki else [])], itertools.count(1)
         while len(self.nodes) < NODES_MAX:
             self.make_node()
         engines = features.engines.split(",")
@@ -96,7 +92,10 @@ class Deployment(Cluster):
                 node.command = functools.partial(etcd_flags.command, self, node)
             if features.repairs:
                 node.settings |= REPAIRS
+            if features.zones:
+                node.settings["zone"] = f"zone{features.zones[number % len(features.zones)]}"
             if features.encryption:
+                node.settings["encryption.restore_key"] = f"file:{self.key_flags[1]}"
                 node.settings["encryption.key"] = f"file:{new_key(self.dir / f'{node.name}.key')}"
 
     def _run(self):
@@ -205,7 +204,7 @@ class Deployment(Cluster):
         """Runs kvstore-client.  `stdout` of the result includes standard error."""
         words, nodes = list(map(str, arguments)), nodes or self.running() or self.roles
         run = self._run_interrupted if self.features.interrupts and _is_operation(words) else _run_for
-        done = run(stretched(COMMAND_SECONDS), [*self._client, "--server", urls(nodes), *words], input)
+        done = run(stretched(COMMAND_SECONDS), [*self.client, "--server", urls(nodes), *words], input)
         if done.returncode is None or done.returncode < 0:
             self.report(5, f"'{' '.join(words)}' hangs or crashes after printing:\n{done.stdout}")
         self.note(f"$ {' '.join(words)}: exit code {done.returncode}\n{done.stdout[:2000]}")
@@ -218,7 +217,7 @@ class Deployment(Cluster):
         output, errors = self.dir / f"{name}.out", self.dir / f"{name}.log"
         self.note(f"$ {' '.join(map(str, arguments))}: runs as {name}")
         with open(output, "w") as stdout, open(errors, "w") as stderr, spawn(
-                [*self._client, *arguments], stdin=subprocess.PIPE, stdout=stdout, stderr=stderr) as process:
+                [*self.client, *arguments], stdin=subprocess.PIPE, stdout=stdout, stderr=stderr) as process:
             try:
                 yield SimpleNamespace(process=process, output=output, errors=errors)
             finally:

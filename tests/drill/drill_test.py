@@ -6,8 +6,10 @@ import contextlib
 import shutil
 from unittest import mock
 
+import actions
 import applications
 import credentials
+import listings
 import promises
 import sites
 from deployment import Deployment, Stuck, urls
@@ -15,7 +17,7 @@ from execution import execute, set_up
 from harness import equal, wait_for
 from ledger import Ledger
 from plans import draw, parse, shrink
-from recovery import repair
+from recovery import await_replicas, repair
 from workload import in_threads, read
 
 
@@ -40,6 +42,10 @@ def test_seed_with_a_backup_and_a_damaged_file():
 
 def test_seed_with_a_standby_and_applications():
     check_plan("voters=1 keyspaces=0 security=auth locks=1 watches=1 standbys=one; revoke default; switch")
+
+
+def test_seed_with_a_growing_cluster():
+    check_plan("voters=1 keyspaces=3 replicas=0,1,5 zones=aabc; add voter; add learner; add host; repair; delete ks1")
 
 
 def test_plans_replay_and_shrink():
@@ -137,3 +143,33 @@ def test_finds_lost_history():
         cluster.insist("put", "key", "value")
         cluster.insist("compact")
         promises.check_history(cluster)
+
+
+def test_finds_a_torn_list():
+    def without_revision(page):
+        return {"start": page["items"][-1]["key"] + "0"}
+
+    with breaking(10) as (cluster, _), mock.patch("listings.next_page", without_revision):
+        listings.check_cursor(cluster)
+
+
+def test_finds_a_short_list():
+    with breaking(10) as (cluster, _):
+        listings.check_client_list(cluster, "--limit=1000")
+
+
+def test_finds_a_missing_replica():
+    with breaking(11, "hosts=1") as (cluster, _):
+        assert actions.create(cluster, "events", 2)
+        cluster.insist("keyspace", "update", "events", "--replicas=1", "--wait")
+        with mock.patch("deployment.RECOVERY_SECONDS", 1):
+            await_replicas(cluster)
+
+
+def test_finds_a_crowded_zone():
+    with breaking(11, "hosts=2 zones=a") as (cluster, _):
+        assert actions.create(cluster, "events", 2)
+        spare, = (node for node in cluster.roles if node.name not in cluster.hosts("events"))
+        spare.settings["zone"] = "unannounced"
+        with mock.patch("deployment.RECOVERY_SECONDS", 1):
+            await_replicas(cluster)

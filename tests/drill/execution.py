@@ -12,7 +12,7 @@ from credentials import issue_missing
 from deployment import Deployment, Stuck, stretched
 from keyspaces.spaces import request
 from plans import STEPS, keyspace_names
-from promises import AFTER_EACH_STEP, check_restore, claims, scope
+from promises import AFTER_EACH_STEP, check_restore, claims
 from recovery import repair, revive
 from sites import standbys
 from workload import adopt, clients
@@ -41,8 +41,7 @@ def set_up(cluster):
     counts = itertools.cycle(map(int, features.replicas.split(",")))
     for name, count in zip(keyspace_names(features.keyspaces), counts):
         cluster.expect(5, f"{name} to be created", lambda name=name, count=count:
-                       actions.create(cluster, name, min(count, len(cluster.roles)))
-                       or adopt(cluster, name))
+                       actions.create(cluster, name, count) or adopt(cluster, name, {count}))
     issue_missing(cluster)
 
 
@@ -50,12 +49,11 @@ def set_up(cluster):
 def backup_agent(cluster):
     """Runs an agent as docs/operate/backup.md shows it, and restores its backup at the end."""
     with cluster.scratch() as folder:
-        agent = Agent(cluster, folder, *scope(cluster, "default"), changes="10s").start()
+        agent = Agent(cluster, folder, *cluster.key_flags, changes="10s").start()
         try:
             cluster.expect(6, "the first backup", lambda: "stored a base" in agent.log())
             yield
-            if cluster.features.all_keyspaces:
-                time.sleep(stretched(DISCOVERY_SECONDS))
+            time.sleep(stretched(DISCOVERY_SECONDS))
             claimed = claims(cluster, "default")
             agent.process.terminate()
             cluster.expect(5, "the backup agent to stop", lambda: agent.process.poll() is not None)

@@ -11,7 +11,7 @@ import time
 import sites
 from actions import load
 from applications import LOCK_TTL_SECONDS
-from deployment import offers, urls
+from deployment import urls
 from harness import MIB
 from promises import check_history, check_reads
 from recovery import FILLER, are_ok, await_writes, check_restored, free_disks, recover, repair, rescue_server, revive
@@ -153,7 +153,7 @@ def lose_cluster(cluster, seed):
     """Half of the voters lose their disks."""
     repair(cluster)
     voters = [node for node, role in cluster.roles.items() if role == "voter"]
-    if len(voters) < 2 or cluster.features.agent or not offers("recover", "cluster"):
+    if len(voters) < 2 or cluster.features.agent:
         return False
     victims = random.Random(seed).sample(voters, (len(voters) + 1) // 2)
     for name, nodes in (cluster.placement() | {"default": voters}).items():

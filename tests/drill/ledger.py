@@ -4,6 +4,7 @@ import threading
 import time
 
 PREFIX = "ledger/"
+UNSTATED = 0  # in place of a number of replicas
 _generations = itertools.count(1)
 
 
@@ -20,6 +21,7 @@ class Ledger:
         self.count = 0  # of acknowledged keys
         self.kept_revision = None  # a revision that the history must still have
         self.bulk_bytes = 0  # ever sent, also if deleted since
+        self.wanted = {UNSTATED}  # the number of replicas; several if a command may have changed it
         self.survivors = None  # after the loss of a majority: the nodes that still have a replica
         self.surviving_count = 0  # of the keys that one of them is known to have
         self.credential = None  # a valid service key

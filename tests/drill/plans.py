@@ -6,10 +6,9 @@ from typing import NamedTuple
 
 import actions
 import credentials
-import etcd_flags
 import faults
 import recovery
-from deployment import NODES_MAX, ROLES, offers
+from deployment import NODES_MAX, ROLES
 
 # The value of each feature while it is off, and its values while it is on.
 FEATURES = {
@@ -17,15 +16,15 @@ FEATURES = {
     "hosts": (0, [1, 2, 3]),
     "learners": (0, [1, 2]),
     "keyspaces": (2, [0, 1, 4, 8, 16]),
-    "replicas": ("3", ["1", "5", "1,3", "1,3,5"]),  # the keyspaces take these in turn
+    "replicas": ("3", ["0", "1", "5", "0,1", "0,1,3,5"]),  # the keyspaces take these in turn; 0: unstated
     "engines": ("default", ["leveldb", "sqlite", "default,sqlite,leveldb"]),  # and the nodes these
+    "zones": ("", ["ab", "abc", "aabbcc", "aaabc"]),  # and one of these letters
     "encryption": (0, [1]),
     "security": ("none", ["tls", "auth"]),  # auth includes TLS
     "small_disks": (0, [1]),
     "agent": (0, [1]),  # a backup agent runs all the time
     "waits": (0, [1]),  # moves use --wait
     "repairs": (0, [1]),  # integrity.mode=repair, with a pass every second
-    "all_keyspaces": (0, [1]),  # for the agent, and for snapshots of `default`
     "locks": (0, [1]),
     "watches": (0, [1]),
     "grpc": (0, [1]),  # for the clients of `default`
@@ -45,9 +44,9 @@ class Kind(NamedTuple):
 
 
 STEPS = {
-    "create": Kind(actions.create, "new replicas"),
+    "create": Kind(actions.create, "new wish"),
     "delete": Kind(actions.delete, "named", needs="keyspaces"),
-    "recreate": Kind(actions.recreate, "named replicas", 2, needs="keyspaces"),
+    "recreate": Kind(actions.recreate, "named wish", 2, needs="keyspaces"),
     "move": Kind(actions.move, "named node", 3, needs="keyspaces"),
     "resize": Kind(actions.resize, "named replicas", 2, needs="keyspaces"),
     "rebalance": Kind(actions.rebalance),
@@ -91,7 +90,7 @@ def _arguments(features, size):
             "named": keyspace_names(features.keyspaces),
             "new": keyspace_names(features.keyspaces + 2)[-3:],
             "keyspace": ["default", *keyspace_names(features.keyspaces)],
-            "replicas": [count for count in (1, 3, 5) if count <= size],
+            "replicas": [1, 3, 5], "wish": [0, 1, 3, 5],
             "role": list(ROLES), "load": list(actions.LOADS), "seed": range(1000)}
 
 
@@ -123,20 +122,11 @@ def parse(text):
     return Plan(SimpleNamespace(**features), steps)
 
 
-def _missing_features():
-    """Returns the features that the programs are too old for."""
-    offered = {"repairs": offers("rebuild", "member"), "standbys": offers("mirror"),
-               "all_keyspaces": offers("--all-keyspaces", "snapshot", "save"),
-               "etcd": etcd_flags.PROGRAM.exists()}
-    return [name for name, is_offered in offered.items() if not is_offered]
-
-
 def draw(seed, count):
     """Switches each feature and each kind of step on with a probability of one half."""
     choices = random.Random(seed)
     features = SimpleNamespace(**{name: choices.choice([off, choices.choice(on)])
                                   for name, (off, on) in FEATURES.items()})
-    vars(features).update({name: FEATURES[name][0] for name in _missing_features()})
     features.hosts = min(features.hosts, NODES_MAX - features.voters)
     features.learners = min(features.learners, NODES_MAX - features.voters - features.hosts)
     names = [name for name, kind in STEPS.items() if choices.random() < 0.5

@@ -5,6 +5,7 @@ import time
 from credentials import check_revoked, issue_missing
 from deployment import stretched
 from harness import MIB, TIMEOUT
+from listings import check_client_list, check_cursor
 from sites import check_sites
 from workload import fetch, is_readable, read
 
@@ -20,6 +21,8 @@ PROMISES = {
     7: "A revoked credential works nowhere, once the change has arrived there.",
     8: "Once all sites reach each other, exactly one accepts writes, and the others follow it.",
     9: "Deleting keys frees a full disk. No keyspace costs another its history or its service.",
+    10: "A list shows all keys of one revision, however many pages it has.",
+    11: "A healthy cluster gives each keyspace its replicas, spread over the zones and off the learners.",
 }
 
 
@@ -83,11 +86,6 @@ def claims(cluster, name):
             if name in ("default", ledger.name) and not ledger.is_destroyed}
 
 
-def scope(cluster, name):
-    """Returns the flags with which a backup of `name` is both taken and restored."""
-    return ["--all-keyspaces"] if name == "default" and cluster.features.all_keyspaces else []
-
-
 def restored_items(cluster, nodes, name):
     """Returns None if the keyspace does not exist."""
     def responses():
@@ -98,20 +96,19 @@ def restored_items(cluster, nodes, name):
 
 
 def check_restore(cluster, name, claimed, output, *restore):
-    """Restores a backup of `name` as a new cluster.  It may lack keyspaces that `output` names."""
+    """Restores a backup of `name` as a new cluster.  `output` is from its creation."""
     with cluster.twin(cluster[0], "--bootstrap") as twin:
-        done = cluster.command(*restore, *scope(cluster, name), "--data-dir", twin.data_dir)
+        done = cluster.command(*restore, *cluster.key_flags, "--data-dir", twin.data_dir)
         if done.returncode != 0:
             cluster.report(6, f"the {restore[0]} of {name} cannot be restored:\n{done.stdout}")
             return
         cluster.start(twin)
         for ledger, count in claimed.items():
             items = restored_items(cluster, [twin], "default" if ledger.name == name else ledger.name)
-            is_left_out = items is None and not scope(cluster, name) and mentions(output, ledger.name)
-            if not is_left_out and (problem := ledger.loss(items or {}, count)):
+            if problem := ledger.loss(items or {}, count):
                 cluster.report(6, f"the restored {ledger.name} {problem}; "
                                   f"the {restore[0]} had printed:\n{output[-600:]}")
 
 
-AFTER_EACH_STEP = [check_processes, check_status, check_revoked]
-AFTER_EACH_REPAIR = [check_reads, check_history, check_sites, issue_missing]
+AFTER_EACH_STEP = [check_processes, check_status, check_revoked, check_cursor]
+AFTER_EACH_REPAIR = [check_reads, check_history, check_sites, issue_missing, check_client_list]

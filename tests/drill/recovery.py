@@ -5,8 +5,9 @@ import re
 import shutil
 import subprocess
 
-from deployment import SMALL_DISK_MIB, offers, stretched
+from deployment import SMALL_DISK_MIB, stretched
 from promises import AFTER_EACH_REPAIR, MODEST_BYTES, must_keep_history, restored_items
+from replicas import is_settled, shortcoming
 from workload import adopt, fetch, is_writable
 
 BULK_PREFIX = "bulk/"
@@ -58,23 +59,10 @@ def rescue_server(cluster, node):
         yield twin
 
 
-def salvage(cluster, ledger, folder):
-    """Returns the newest snapshot of the surviving replicas."""
-    positions = {}
-    for node in ledger.survivors:
-        file = folder / f"{ledger.name}.{node.name}"
-        cluster.kill(node)
-        with rescue_server(cluster, node) as twin:
-            cluster.start(node)
-            saved = cluster.insist("--keyspace", ledger.name, "snapshot", "save", file,
-                                   "--consistency=stale", "--format=json", nodes=[twin])
-        positions[file] = [json.loads(saved)[field] for field in ("term", "index")]
-    return max(positions, key=positions.get)
-
-
 def restore_keyspace(cluster, file, name, node, ledger, count):
     """Creates `name` from a snapshot with `count` keys of `ledger`.  Needs a healthy cluster."""
-    staged = cluster.command("snapshot", "restore", file, "--data-dir", node.data_dir, "--as-keyspace", name)
+    staged = cluster.command("snapshot", "restore", file, *cluster.key_flags,
+                             "--data-dir", node.data_dir, "--as-keyspace", name)
     if staged.returncode != 0:
         if not (cluster.features.small_disks and staged.returncode == REFUSED):
             cluster.report(6, f"the snapshot of {ledger.name} cannot be restored:\n{staged.stdout}")
@@ -93,8 +81,8 @@ def restore_keyspace(cluster, file, name, node, ledger, count):
     check_restored(cluster, name, ledger, count)
 
 
-def check_restored(cluster, name, ledger, count):
-    cluster.expect(6, f"the restored {name} to accept a write", lambda: adopt(cluster, name))
+def check_restored(cluster, name, ledger, count, wanted=None):
+    cluster.expect(6, f"the restored {name} to accept a write", lambda: adopt(cluster, name, wanted))
     cluster.ledgers[name].bulk_bytes = ledger.bulk_bytes
     cluster.ledgers[name].revoked = dict.fromkeys(ledger.revoked, 0)
     if problem := ledger.loss(restored_items(cluster, cluster.running(), name) or {}, count):
@@ -120,36 +108,31 @@ def settle_members(cluster):
     return not absent and all(member.get("healthy") for member in members.values())
 
 
-def rebuild_members(cluster, by_hand):
+def rebuild_members(cluster):
     def rebuild(node):
         """It reports a keyspace without a quorum as a refusal."""
         cluster.insist("member", "rebuild", node.name, "--force", "--give-up-after=5s",
                        codes=(*DONE_OR_ABSENT, REFUSED))
 
     for node in cluster.wiped:
-        if by_hand:
-            cluster.insist("member", "remove", node.name, "--force", codes=DONE_OR_ABSENT)
         cluster.leaving.discard(node)
         if node not in cluster.members():  # after `cluster recover`, it may already vote again
             cluster.erase(node)
             cluster.start(node)
-        if not by_hand:
-            rebuild(node)
+        rebuild(node)
     cluster.expect(5, "all members to be healthy", lambda: settle_members(cluster))
     cluster.leaving.clear()
     for name in json.loads(cluster.insist("keyspace", "list", "--format=json"))["drained"]:
         cluster.insist("member", "drain", name, "--undo", codes=DONE_OR_ABSENT)
     for node in cluster.wiped:
-        if by_hand:
-            cluster.insist("member", "replace", node.name, node.name)
-        else:
-            rebuild(node)  # an earlier step may have removed it, so that it was added instead
+        rebuild(node)  # an earlier step may have removed it, so that it was added instead
     cluster.wiped.clear()
 
 
 def are_ok(cluster, keyspaces):
-    add_space_if_told(cluster, json.dumps(keyspaces))
-    return all(keyspace["status"] == "ok" for keyspace in keyspaces.values())
+    unsettled = [keyspace for keyspace in keyspaces.values() if not is_settled(keyspace)]
+    add_space_if_told(cluster, json.dumps(unsettled))
+    return not unsettled
 
 
 def settle_keyspaces(cluster):
@@ -158,6 +141,21 @@ def settle_keyspaces(cluster):
     for name in keyspaces.keys() - cluster.ledgers.keys():
         cluster.attempt("keyspace", "delete", name, "--force")
     return keyspaces.keys() == cluster.ledgers.keys() and are_ok(cluster, keyspaces)
+
+
+def await_replicas(cluster):
+    """Afterwards, the cluster has no reason to move a replica."""
+    def are_placed():
+        keyspaces = cluster.keyspaces()
+        if not are_ok(cluster, keyspaces):
+            return False
+        problems = [f"{name} {problem}" for name in cluster.ledgers.keys() - {"default"}
+                    if (problem := shortcoming(cluster, keyspaces[name]))]
+        if problems:
+            cluster.note("; ".join(problems))
+            add_space_if_told(cluster, "disk space")  # the cluster starts no move that does not fit
+        return not problems
+    cluster.expect(11, "all replicas to be in place (drill.log says what is missing)", are_placed)
 
 
 def await_writes(cluster, promise, ledgers):
@@ -171,22 +169,17 @@ def repair(cluster):
     revive(cluster)
     free_disks(cluster)
     lost = [ledger for ledger in cluster.ledgers.values() if ledger.survivors is not None]
-    by_hand = not offers("recover", "keyspace")
-    recoverable = {ledger.name: ledger for ledger in lost if ledger.survivors and not by_hand}
-    with cluster.scratch() as folder:
-        files = {ledger: salvage(cluster, ledger, folder) for ledger in lost if ledger.survivors and by_hand}
-        for ledger in lost:
-            del cluster.ledgers[ledger.name]
-        rebuild_members(cluster, by_hand)
-        for name in cluster.keyspaces().keys() - cluster.ledgers.keys() - recoverable.keys():
-            cluster.insist("keyspace", "delete", name, "--force", codes=DONE_OR_ABSENT)
-        for name, ledger in recoverable.items():
-            recover(cluster, "keyspace", "recover", name)
-            check_restored(cluster, name, ledger, ledger.surviving_count)
-        for ledger, file in files.items():
-            restore_keyspace(cluster, file, ledger.name, cluster.running()[0], ledger,
-                             ledger.surviving_count)
+    recoverable = {ledger.name: ledger for ledger in lost if ledger.survivors}
+    for ledger in lost:
+        del cluster.ledgers[ledger.name]
+    rebuild_members(cluster)
+    for name in cluster.keyspaces().keys() - cluster.ledgers.keys() - recoverable.keys():
+        cluster.insist("keyspace", "delete", name, "--force", codes=DONE_OR_ABSENT)
+    for name, ledger in recoverable.items():
+        recover(cluster, "keyspace", "recover", name)
+        check_restored(cluster, name, ledger, ledger.surviving_count, ledger.wanted)
     cluster.expect(5, "all keyspaces to be ok", lambda: settle_keyspaces(cluster))
+    await_replicas(cluster)
     await_writes(cluster, 5, cluster.ledgers.values())
     for check in AFTER_EACH_REPAIR:
         check(cluster)

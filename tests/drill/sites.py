@@ -83,12 +83,13 @@ def hand_over(cluster, source, target):
 def rejoin(cluster, primary, ledger, count):
     """Makes all other sites direct standbys of `primary`."""
     others = [site for site in all_sites(cluster) if site != primary]
+    flags = ["--allow-plaintext"] if cluster.features.encryption else []
     cluster.mirrors.close()
     for site in others:
         def attempt(site=site):
             with cluster.scratch() as folder:
                 done = cluster.command("mirror", "rejoin", "--from", urls(primary), "--to", urls(site),
-                                       "--output", folder / "lost")
+                                       "--output", folder / "lost", *flags)
             return done.returncode == 0 or ALREADY_A_STANDBY in done.stdout  # as the end of a chain can be
         cluster.expect(8, "'mirror rejoin' to succeed", attempt)
     mirror_from(cluster, primary)

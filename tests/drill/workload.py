@@ -36,6 +36,8 @@ def send(node, method, name, path, body=None, token=None, **query):
     """Returns the code of the error or None, and the document."""
     route = "" if name == "default" else f"/keyspaces/{name}"
     connection, headers = _connection(node), {"Authorization": f"Bearer {token}"} if token else {}
+    if isinstance(body, dict):
+        body, headers["Content-Type"] = json.dumps(body), "application/json"
     try:
         connection.request(method, f"/api/v1{route}{path}?{urlencode({'timeout': '2s'} | query)}", body, headers)
         response = connection.getresponse()
@@ -115,9 +117,10 @@ def is_writable(cluster, ledger):
     return any(write(node, ledger) for node in cluster.running())
 
 
-def adopt(cluster, name):
+def adopt(cluster, name, wanted=None):
     """Gives a new keyspace its first key, and then to the clients.  Returns false if it fails."""
     ledger = Ledger(name)
+    ledger.wanted = wanted or ledger.wanted
     if not is_writable(cluster, ledger):
         return False
     # No replica may have a reason to be empty.  A crash can undo what a replica has applied in

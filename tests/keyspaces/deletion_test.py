@@ -1,7 +1,7 @@
 """Goal: no write is acknowledged in a deleted keyspace, and a deletion without --force loses none.
 
 Method: a node that has missed the deletion starts while the others are paused, so that it has only
-its saved catalog at first.  Writes race against deletions.
+its saved catalog at first.  Writes race against deletions.  Relays cut off a majority.
 """
 import contextlib
 import threading
@@ -9,13 +9,16 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import Cluster, equal, wait_for
-from spaces import add_host, client, create, folders, ok, refusal, request, run_client, turn_auth_on
+from libraries.network import Peers
+from spaces import add_host, client, create, folders, ok, refusal, request, turn_auth_on
 
 
 def check_restart(cluster, node):
     first = cluster[0]
-    for name in "events", "kept":
-        create(first, name, nodes=[node.name])
+    create(first, "events", nodes=[first.name, node.name])
+    create(first, "kept", nodes=[node.name])
+    ok(node, "PUT", "/keyspaces/events/kv/k", "v")
+    ok(node, "GET", "/keyspaces/events/kv/k")
     node.stop()
     ok(cluster.leader(), "DELETE", "/keyspaces/events")
     create(first, "events", nodes=[first.name])
@@ -24,12 +27,12 @@ def check_restart(cluster, node):
     def resume():
         wait_for("the replicas", lambda: node.log().count("keyspace=kept started") > starts)
         with contextlib.suppress(AssertionError):
-            wait_for("a write", lambda: statuses, timeout=0.4)
+            wait_for("a read", lambda: statuses, timeout=0.4)
         for other in others:
             other.resume()
 
-    def write():
-        statuses.add(request(node, "PUT", "/keyspaces/events/kv/k", "v")[0])
+    def read():
+        statuses.add(request(node, "GET", "/keyspaces/events/kv/k?consistency=stale")[0])
         return folders(node) == ["kept"]
 
     for other in others:
@@ -37,7 +40,7 @@ def check_restart(cluster, node):
     statuses, resumer = set(), threading.Thread(target=resume)
     resumer.start()
     node.start()
-    wait_for("the old replica to go", write)
+    wait_for("the old replica to go", read)
     resumer.join()
     assert 200 not in statuses, statuses
     ok(node, "PUT", "/keyspaces/kept/kv/k", "v")
@@ -94,12 +97,30 @@ def test_either_the_write_or_the_deletion_wins():
             equal(deletion.result()[0], 409 if status == 200 else 200)
 
 
-def test_a_silent_majority_is_named():
+def test_a_cut_off_majority_loses_no_write():
+    cluster = Cluster(3)
+    with Peers(cluster) as peers, cluster:
+        leader, host = cluster.leader(), cluster.followers()[0]
+        create(leader, "events", nodes=[host.name])
+        peers.cut_off = host
+        status, _, body = request(leader, "DELETE", "/keyspaces/events?timeout=4s")
+        ok(host, "PUT", "/keyspaces/events/kv/k", "v")
+        equal((status, body.get("error", {}).get("code")), (409, "no_contact"))
+        assert host.name in body["error"]["message"], body
+        peers.cut_off = None
+        equal(client(leader, "--keyspace=events", "get", "k"), "v\n")
+        client(leader, "keyspace", "delete", "events", "--force")
+        equal(refusal(host, "PUT", "/keyspaces/events/kv/k", "v"), (404, "keyspace_not_found"))
+
+
+def test_only_a_silent_majority_prevents_it():
     with Cluster() as cluster:
-        host = add_host(cluster)
-        create(cluster[0], "events", nodes=[host.name])
-        host.pause()
-        assert "may have keys" in client(cluster[0], "keyspace", "delete", "events", code=5)
-        warning = run_client(cluster[0], "keyspace", "delete", "events", "--force").stderr
-        assert host.name in warning and "still accept writes" in warning, warning
-        host.resume()
+        first, hosts = cluster[0], [add_host(cluster) for _ in range(2)]
+        for name in "a", "b":
+            create(first, name)
+        hosts[0].kill()
+        client(first, "keyspace", "delete", "a", "--force")
+        hosts[1].kill()
+        equal(refusal(first, "DELETE", "/keyspaces/b?timeout=4s"), (409, "no_contact"))
+        client(first, "member", "remove", hosts[0].name, "--force")
+        client(first, "keyspace", "delete", "b", "--force")

@@ -33,7 +33,6 @@ def test_from_three_nodes_to_six():
             assert "'member drain'" in client(first, "member", "remove", "node3", code=5)
             assert "whole cluster" in client(first, "--keyspace=a", "member", "remove", "node3", "--force", code=5)
             assert "'node9' is not a member" in client(first, "keyspace", "move", "a", "node9", code=1)
-            assert "has only 6 nodes" in client(first, "keyspace", "create", "e", "--replicas=7", code=5)
             # The second drain must not fill the first node again.
             for node in cluster.nodes[:3]:
                 client(first, "member", "drain", node.name, "--wait")

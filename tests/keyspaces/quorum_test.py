@@ -54,7 +54,7 @@ def test_the_best_survivor_and_the_hosts_go_on():
         wait_for("its API, which starts after its Raft node", lambda: ahead.http("GET", "/livez"))
         equal(refusal(ahead, "GET", "/kv/k", headers={"X-Kvstore-Cluster": before["cluster_id"]})[1], "wrong_cluster")
         equal(refusal(behind, "GET", f"/kv/k?revision={before['revision']}"), (410, "compacted"))
-        wait_for("the advice", lambda: "Let node3, node4 join first" in ok(ahead, "GET", "/keyspaces/shared").get("problem", ""))
+        wait_for("the advice", lambda: "keyspace recover shared" in ok(ahead, "GET", "/keyspaces/shared").get("problem", ""))
         for node in lost:
             node.start()
             wait_for("the old disk to stop", lambda node=node: b"was removed" in node.http("GET", "/health")[1])

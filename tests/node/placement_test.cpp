@@ -15,12 +15,37 @@ namespace {
 struct Fixture {
   Catalog catalog;
   std::vector<Host> hosts;
+  uint32_t level = kv::kWantedReplicasLevel;
 
   void add_hosts(size_t count) {
     while (hosts.size() < count)
       hosts.push_back({{100 + hosts.size()}, "n" + std::to_string(hosts.size() + 1)});
   }
-  Placement edit() { return {&catalog, hosts}; }
+  Placement edit() { return {&catalog, hosts, level}; }
+  void add_zones(const std::string& letters) {
+    add_hosts(letters.size());
+    for (size_t i = 0; i < letters.size(); ++i) hosts[i].zone = std::string(1, letters[i]);
+  }
+  // Lets a healthy cluster make its own changes.  Returns their number.
+  size_t mend() {
+    Placement::Findings found;
+    for (uint64_t id = 1; id < catalog.next_replica; ++id) found.sound_voters.insert({id});
+    for (const Host& host : hosts) found.room_bytes[host.id] = 0;
+    Placement placement = edit();
+    placement.set_findings(found);
+    placement.mend();
+    finish_moves();
+    return placement.moves().empty() ? 0 : placement.moves().size() + mend();
+  }
+  // Returns the sorted zones of the replicas that stay, such as "aab".
+  std::string zones(const std::string& name) {
+    std::string letters;
+    for (const Host& host : hosts) {
+      if (catalog.find(name)->staying_on(host.name) != nullptr) letters += host.zone;
+    }
+    std::ranges::sort(letters);
+    return letters;
+  }
   Status create(const std::string& name, uint64_t replicas = 0,
                 const std::vector<std::string>& nodes = {}) {
     Keyspace keyspace;
@@ -102,6 +127,66 @@ TEST_CASE_FIXTURE(Fixture, "a rebalance fills new nodes with the fewest moves") 
   const Catalog balanced = catalog;
   edit().rebalance();
   CHECK(catalog == balanced);
+}
+
+TEST_CASE_FIXTURE(Fixture, "every command spreads over the zones and avoids the learners") {
+  add_zones("aabbccdd");
+  hosts[6].is_learner = hosts[7].is_learner = true;
+  const std::vector<std::string> names{"p", "q", "r", "s", "t"};
+  for (const std::string& name : names) REQUIRE(create(name).ok());
+  SUBCASE("a creation") {}
+  SUBCASE("a drain") {
+    REQUIRE(edit().drain("n1").ok());
+  }
+  SUBCASE("a move") {
+    REQUIRE(edit().move("p", catalog.find("p")->replicas[1].node_name, "").ok());
+  }
+  SUBCASE("a rebalance") {
+    add_zones("aabbccddaaa");
+    edit().rebalance();
+  }
+  SUBCASE("a resize") {
+    REQUIRE(edit().resize("p", 5).ok());
+    REQUIRE(edit().resize("p", 3).ok());
+  }
+  for (const std::string& name : names) CHECK(zones(name) == "abc");
+}
+
+TEST_CASE_FIXTURE(Fixture, "a bad placement is mended, unless the user has chosen it") {
+  add_zones("aaa");
+  REQUIRE(create("free").ok());
+  REQUIRE(create("named", 0, {"n1", "n2", "n3"}).ok());
+  add_zones("aaabc");
+  CHECK(mend() == 2);
+  CHECK(zones("free") == "abc");
+  hosts[4].is_learner = true;
+  CHECK(mend() == 1);
+  CHECK(zones("free") == "aab");
+  REQUIRE(edit().move("free", "n4", "n5").ok());
+  finish_moves();
+  CHECK(mend() == 0);
+  CHECK(zones("named") == "aaa");
+  edit().rebalance();
+  for (const char* name : {"free", "named"}) CHECK(zones(name) == "aab");
+}
+
+TEST_CASE_FIXTURE(Fixture, "a keyspace of an earlier version grows only if it filled its cluster") {
+  level = kv::kWantedReplicasLevel - 1;
+  add_zones("aa");
+  REQUIRE(create("full").ok());
+  REQUIRE(create("small", 1).ok());
+  CHECK(create("large", 3).code() == Code::kConflict);
+  CHECK(mend() == 0);
+  CHECK(catalog.encode()[0] == 1);
+  level = kv::kWantedReplicasLevel;
+  CHECK(mend() == 0);
+  CHECK(catalog.encode()[0] == 4);
+  catalog.version = 1;
+  CHECK(**Catalog::decode({1, catalog.encode()}) == catalog);
+  add_zones("aaaa");
+  CHECK(mend() == 1);
+  CHECK(zones("full") == "aaa");
+  CHECK(zones("small") == "a");
 }
 
 TEST_CASE_FIXTURE(Fixture, "a creation that cannot succeed says why") {
@@ -186,6 +271,7 @@ TEST_CASE_FIXTURE(Fixture, "a move that is cancelled too late builds the old rep
 
 TEST_CASE_FIXTURE(Fixture,
                   "a catalog has format 2 only while it keeps the survivors of a recovery") {
+  level = kv::kWantedReplicasLevel - 1;
   add_hosts(2);
   REQUIRE(create("s", 0, {"n1", "n2"}).ok());
   const Keyspace before = *catalog.find("s");

@@ -17,10 +17,20 @@ namespace {
 constexpr uint8_t kCatalogFormat = 1;
 constexpr uint8_t kCatalogFormatWithPredecessors = 2;
 constexpr uint8_t kCatalogFormatWithDeletions = 3;
-enum KeyspaceFlags : uint8_t { kIsRestored = 1, kStaysEmpty = 2, kAllKeyspaceFlags = 3 };
+constexpr uint8_t kCatalogFormatWithWantedReplicas = 4;
+enum KeyspaceFlags : uint8_t {
+  kIsRestored = 1,
+  kStaysEmpty = 2,
+  kHasWanted = 4,
+  kGrows = 8,
+  kIsPinned = 16,
+  kAllKeyspaceFlags = 31
+};
 
 // Returns the oldest format that can hold it.
 uint8_t format_of(const Catalog& catalog) {
+  if (std::ranges::any_of(catalog.keyspaces, [](const Keyspace& k) { return k.wanted != 0; }))
+    return kCatalogFormatWithWantedReplicas;
   if (std::ranges::any_of(catalog.keyspaces, &kv::StoreQuota::stays_empty, &Keyspace::quota))
     return kCatalogFormatWithDeletions;
   return catalog.predecessors.empty() ? kCatalogFormat : kCatalogFormatWithPredecessors;
@@ -40,7 +50,10 @@ void encode_keyspace(const Keyspace& keyspace, Encoder* e) {
   e->bytes(keyspace.founders.encode());
   const kv::StoreQuota& quota = keyspace.quota;
   e->u8(static_cast<uint8_t>((keyspace.is_restored ? kIsRestored : 0) |
-                             (quota.stays_empty ? kStaysEmpty : 0)));
+                             (quota.stays_empty ? kStaysEmpty : 0) |
+                             (keyspace.wanted != 0 ? kHasWanted : 0) |
+                             (keyspace.grows ? kGrows : 0) | (keyspace.is_pinned ? kIsPinned : 0)));
+  if (keyspace.wanted != 0) e->u8(static_cast<uint8_t>(keyspace.wanted));
   for (const uint64_t number : {quota.version, quota.keys_max, quota.bytes_max}) e->varint(number);
   e->u8(keyspace.history ? 1 : 0);
   if (const std::optional<HistoryLimits>& history = keyspace.history) {
@@ -72,6 +85,14 @@ Keyspace decode_keyspace(Decoder* d) {
   if (founders && Membership::decode(*founders)) keyspace.founders = std::move(*founders);
   const uint8_t flags = d->u8();
   keyspace.is_restored = (flags & kIsRestored) != 0;
+  keyspace.grows = (flags & kGrows) != 0;
+  keyspace.is_pinned = (flags & kIsPinned) != 0;
+  if (flags >= kHasWanted) {
+    keyspace.wanted = d->u8();
+    if ((flags & kHasWanted) == 0 || keyspace.wanted == 0 ||
+        keyspace.wanted > Keyspace::kReplicasMax)
+      d->fail();
+  }
   keyspace.quota = {d->varint(), d->varint(), d->varint(), (flags & kStaysEmpty) != 0};
   const uint8_t has_history = d->u8();
   if (has_history == 1) keyspace.history = {d->varint(), d->varint(), d->varint()};
@@ -137,6 +158,10 @@ const ReplicaInfo& Keyspace::preferred_leader() const {
 
 size_t Keyspace::staying() const {
   return static_cast<size_t>(std::ranges::count(replicas, false, &ReplicaInfo::leaving));
+}
+
+size_t Keyspace::wanted_among(size_t nodes) const {
+  return std::max({wanted, staying(), grows ? std::min(nodes, kReplicasDefault) : 0});
 }
 
 void Keyspace::keep_empty(bool stays_empty) {

@@ -30,6 +30,7 @@ struct ReplicaInfo {
 };
 
 struct Keyspace {
+  static constexpr size_t kReplicasDefault = 3;
   static constexpr size_t kReplicasMax = 7;  // that stay; as many again may be leaving
   // A replica that is built again on its node is missing meanwhile.  The others must be a majority.
   static constexpr size_t kReplicasToRebuildMin = 3;
@@ -39,6 +40,10 @@ struct Keyspace {
   // To clients, tokens and backups, each keyspace is a cluster of its own.
   wire::ClusterId cluster{};
   std::vector<ReplicaInfo> replicas;  // the first one that stays is the preferred leader
+  // How many it should have.  Below kv::kWantedReplicasLevel it is 0, and the two flags are false.
+  size_t wanted = 0;
+  bool grows = false;      // no number was given, so it follows the cluster up to kReplicasDefault
+  bool is_pinned = false;  // the user has chosen its nodes, so only a command moves a replica
   // The first entry of the log.  It is kept, because a founder may start long after the others.
   raft::Configuration founders;
   bool is_restored = false;              // its only founder starts from a backup instead
@@ -56,6 +61,8 @@ struct Keyspace {
   raft::NodeId node_of(raft::NodeId replica) const;
   const ReplicaInfo& preferred_leader() const;
   size_t staying() const;
+  // Returns how many replicas it should have while this many nodes may get one.
+  size_t wanted_among(size_t nodes) const;
   // Begins or abandons its deletion on the condition that it is empty.
   void keep_empty(bool stays_empty);
   bool operator==(const Keyspace&) const = default;

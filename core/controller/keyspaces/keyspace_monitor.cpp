@@ -15,7 +15,9 @@ void KeyspaceMonitor::tick(uint64_t now_ms) {
   if (!ctx_.leads() || catalog_->keyspaces.empty()) {
     leaderless_.clear();
     unavailable_.clear();
-  } else if (now_ms >= next_survey_ms_) {
+  } else if (now_ms >= next_survey_ms_ || surveyed_level_ != ctx_.applied().feature_level) {
+    // What an older keyspace should have depends on the nodes at the upgrade, see Placement.
+    surveyed_level_ = ctx_.applied().feature_level;
     next_survey_ms_ = now_ms + kMonitorIntervalMs;
     take_survey(ctx_, local_, &forwarder_, next_survey_ms_,
                 std::bind_front(&KeyspaceMonitor::on_survey, this));
@@ -52,11 +54,11 @@ void KeyspaceMonitor::on_survey(const Survey& survey) {
       if (survey.is_repair_due(keyspace, replica, ctx_.membership())) damaged.push_back(replica.id);
     }
   }
-  if (damaged.empty()) return;
   verbs_.change_automatically(
       [damaged, found = survey.findings(*catalog_, ctx_.membership())](Placement* placement) {
         placement->set_findings(found);
         for (const raft::NodeId replica : damaged) placement->repair(replica);
+        placement->mend();
       });
 }
 

@@ -1,6 +1,6 @@
 // Finds the keyspaces that cannot serve.  The leader of `default` does this for the metrics,
 // because a keyspace without a running replica has no series of its own.  It also starts the
-// repair of damaged replicas, and undoes deletions that were interrupted.
+// repair of damaged replicas, mends placements, and undoes deletions that were interrupted.
 #pragma once
 
 #include <cstdint>
@@ -34,6 +34,7 @@ class KeyspaceMonitor {
   KeyspaceVerbs& verbs_;
 
   uint64_t next_survey_ms_ = 0;
+  uint32_t surveyed_level_ = 0;
   std::set<std::string> leaderless_;  // in the last survey, which may have met an election
   std::set<std::string> unavailable_;
   std::set<std::pair<uint64_t, uint64_t>>

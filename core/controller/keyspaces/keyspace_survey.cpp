@@ -50,12 +50,15 @@ std::string replacement_advice(const Keyspace& keyspace, const std::string& node
   return has_free_node ? fmt::format("run '{}'", move) : "add a node, and move it there";
 }
 
-// A recovery places replicas only on members, so the nodes that are expected should join first.
-std::string admission_advice(const Membership& members) {
-  std::vector<std::string> names;
-  for (const Admission& node : members.admissions()) names.push_back(node.name);
-  if (names.empty()) return "";
-  return fmt::format(". Let {} join first, or it may get fewer replicas", fmt::join(names, ", "));
+// Returns "" if the catalog lists all the replicas that the keyspace should have.
+std::string shortage_advice(const Keyspace& keyspace, size_t eligible_hosts) {
+  const std::string shortage = shortage_of(keyspace, eligible_hosts);
+  if (shortage.empty()) return "";
+  return fmt::format(
+      "it {}, and gets the others on running nodes with enough disk space that are neither "
+      "learners nor drained: add such nodes, or run 'kvstore-client keyspace update {} --replicas "
+      "{}'",
+      shortage, keyspace.name, keyspace.staying());
 }
 
 // Says how to do without the new replica on this node.
@@ -117,6 +120,28 @@ void Survey::add(raft::NodeId node, const std::string& response) {
 
 bool Survey::all_know(uint64_t version) const {
   return std::ranges::all_of(versions_, [&](const auto& node) { return node.second >= version; });
+}
+
+// Without a leader the voters are unknown, so every doubt counts for the unaware side.
+std::vector<std::string> Survey::unaware_majority(const Keyspace& keyspace,
+                                                  const Membership& members, const Survey& later,
+                                                  uint64_t version) const {
+  const ReplicaInfo* leader = leader_of(keyspace);
+  const std::set<std::string> voters =
+      leader != nullptr ? replicas_.at(leader->id).voters : std::set<std::string>();
+  std::set<std::string> unaware, aware;  // a node never has two voters
+  for (const ReplicaInfo& replica : keyspace.replicas) {
+    if (members.find(replica.node) == nullptr) continue;
+    if (!voters.empty() && !voters.contains(replica.node_name)) continue;
+    const auto known = later.versions_.find(replica.node);
+    if (known == later.versions_.end() || known->second < version) {
+      unaware.insert(replica.node_name);
+    } else if (!voters.empty() || (!replica.leaving && state_of(replica, members) == "voter")) {
+      aware.insert(replica.node_name);
+    }
+  }
+  if (unaware.size() <= aware.size()) return {};
+  return {unaware.begin(), unaware.end()};
 }
 
 bool Survey::is_serving(const Keyspace& keyspace) const {
@@ -269,6 +294,8 @@ Placement::Findings Survey::findings(const Catalog& catalog, const Membership& m
     for (const ReplicaInfo& replica : keyspace.replicas) {
       const std::string state = state_of(replica, members);
       if (state == "voter") bytes = std::max(bytes, progress_of(replica.id)->copy_bytes);
+      if (state == "voter" && has_leader(keyspace) && progress_of(replica.id)->dispute.empty())
+        found.sound_voters.insert(replica.id);
       if (replica.leaving && (state == "voter" || state == "unreachable"))
         found.may_stay.insert(replica.id);
       if (state == "lost" && can_spare(keyspace, replica.node_name, members))
@@ -344,15 +371,16 @@ std::string Survey::damage_of(const Keyspace& keyspace, const ReplicaInfo& repli
 }
 
 std::string Survey::problem_of(const Keyspace& keyspace, const Catalog& catalog,
-                               const Membership& members) const {
+                               const Membership& members, size_t eligible_hosts) const {
   std::string problem = has_lost_quorum(keyspace, members)
-                            ? quorum_loss(keyspace, catalog).message() + admission_advice(members)
+                            ? quorum_loss(keyspace, catalog).message()
                             : outage_of(keyspace, members);
-  for (const ReplicaInfo& replica : keyspace.replicas) {
-    const std::string damage = damage_of(keyspace, replica, members);
-    if (problem.find(damage) != std::string::npos) continue;
-    problem += (problem.empty() ? fmt::format("'{}' is degraded; ", keyspace.name) : "; ") + damage;
-  }
+  const auto add = [&](const std::string& cause) {
+    if (problem.find(cause) != std::string::npos) return;
+    problem += (problem.empty() ? fmt::format("'{}' is degraded; ", keyspace.name) : "; ") + cause;
+  };
+  for (const ReplicaInfo& replica : keyspace.replicas) add(damage_of(keyspace, replica, members));
+  if (has_leader(keyspace)) add(shortage_advice(keyspace, eligible_hosts));
   return problem;
 }
 
@@ -445,7 +473,9 @@ ordered_json Survey::describe_replica(const ReplicaInfo& replica, const ReplicaI
 }
 
 ordered_json Survey::describe(const Keyspace& keyspace, const Catalog& catalog,
-                              const Membership& members) const {
+                              const Context& ctx) const {
+  const Membership& members = ctx.membership();
+  const size_t eligible_hosts = count_eligible(hosts_of(ctx), catalog);
   const ReplicaInfo* leader = leader_of(keyspace);
   auto replicas = ordered_json::array();
   for (const ReplicaInfo& replica : keyspace.replicas)
@@ -461,7 +491,11 @@ ordered_json Survey::describe(const Keyspace& keyspace, const Catalog& catalog,
     out["backup_time_ms"] = progress.backup_time_ms;
   }
   describe_settings(keyspace, &out);
-  if (const std::string problem = problem_of(keyspace, catalog, members); !problem.empty()) {
+  if (keyspace.wanted != 0) out["replicas_wanted"] = keyspace.wanted_among(eligible_hosts);
+  if (keyspace.grows) out["grows"] = true;
+  if (keyspace.is_pinned) out["pinned"] = true;
+  const std::string problem = problem_of(keyspace, catalog, members, eligible_hosts);
+  if (!problem.empty()) {
     out["problem"] = problem;
     if (out["status"] == "ok") out["status"] = "degraded";
   }
@@ -490,7 +524,7 @@ ordered_json Survey::describe_default(const Context& ctx) const {
 ordered_json Survey::describe_all(const Context& ctx, const Catalog& catalog) const {
   auto keyspaces = ordered_json::array({describe_default(ctx)});
   for (const Keyspace& keyspace : catalog.keyspaces)
-    keyspaces.push_back(describe(keyspace, catalog, ctx.membership()));
+    keyspaces.push_back(describe(keyspace, catalog, ctx));
   auto drained = ordered_json::array();
   for (const MemberInfo& member : ctx.membership().members()) {
     if (catalog.drained.contains(member.id)) drained.push_back(member.name);

@@ -8,6 +8,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include <nlohmann/json_fwd.hpp>
 
@@ -26,6 +27,10 @@ class Survey {
 
   // Returns true if all of them have a catalog of at least this version.
   bool all_know(uint64_t version) const;
+  // Returns the members that could keep the keyspace serving among themselves, because `later`
+  // lacks their response with a catalog of `version`.  Empty if they cannot be a majority.
+  std::vector<std::string> unaware_majority(const Keyspace& keyspace, const Membership& members,
+                                            const Survey& later, uint64_t version) const;
   // Returns true if the keyspace has a leader, and its replicas on these members serve requests.
   bool is_serving(const Keyspace& keyspace) const;
   // Returns the replicas whose files are gone.
@@ -56,7 +61,7 @@ class Survey {
   Placement::Findings findings(const Catalog& catalog, const Membership& members) const;
   // These return a keyspace, and the response of keyspace.list, as VERBS.md describes them.
   nlohmann::ordered_json describe(const Keyspace& keyspace, const Catalog& catalog,
-                                  const Membership& members) const;
+                                  const Context& ctx) const;
   nlohmann::ordered_json describe_default(const Context& ctx) const;
   nlohmann::ordered_json describe_all(const Context& ctx, const Catalog& catalog) const;
   // Returns true if the keyspace has a leader that is known not to need the vote of this node.
@@ -94,7 +99,7 @@ class Survey {
   std::string outage_of(const Keyspace& keyspace, const Membership& members) const;
   // Returns the cause and the remedy, or "" if the keyspace needs no attention.
   std::string problem_of(const Keyspace& keyspace, const Catalog& catalog,
-                         const Membership& members) const;
+                         const Membership& members, size_t eligible_hosts) const;
   nlohmann::ordered_json describe_replica(const ReplicaInfo& replica, const ReplicaInfo* leader,
                                           const Membership& members) const;
   const ReplicaInfo* leader_of(const Keyspace& keyspace) const;

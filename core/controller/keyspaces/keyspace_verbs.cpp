@@ -7,7 +7,9 @@
 #include <kvstore/sdk/text/json.hpp>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
+#include "base/log.hpp"
 #include "controller/keyspaces/keyspace_settings.hpp"
 #include "node/auth/documents.hpp"
 #include "node/json_bytes.hpp"
@@ -55,6 +57,22 @@ Status not_empty(const std::string& finding) {
   return {Code::kConflict, "the keyspace " + finding, Reason::kNotEmpty};
 }
 
+Status may_serve_on(const std::string& name, const std::vector<std::string>& nodes) {
+  return {Code::kConflict,
+          fmt::format("'{}' could go on accepting writes on {}, from which there is no response: "
+                      "start or reconnect them, or if they are gone for good, run 'kvstore-client "
+                      "member remove NAME --force'",
+                      name, fmt::join(nodes, ", ")),
+          Reason::kNoContact};
+}
+
+Status deletion_unconfirmed(const std::string& name, const std::vector<std::string>& nodes) {
+  return {Code::kIndeterminate,
+          fmt::format("'{}' is being deleted, but {} may not know that yet, and would lose the "
+                      "writes that they accept: reconnect or stop them",
+                      name, fmt::join(nodes, ", "))};
+}
+
 std::string moves_document(const Placement& placement) {
   auth::Document out{{"moves", auth::Document::array()}};
   for (const auto& [keyspace, from, to] : placement.moves())
@@ -87,7 +105,7 @@ void KeyspaceVerbs::create(ControlPtr control) {
     return placement->create(std::move(keyspace), ctx_.identity().cluster, replicas.value_or(0),
                              nodes.value_or(std::vector<std::string>()), backup_node);
   };
-  change(std::move(control), edit, await_members(name, /*creates=*/true));
+  change(std::move(control), edit, await_members(name));
 }
 
 void KeyspaceVerbs::update(ControlPtr control) {
@@ -114,38 +132,63 @@ void KeyspaceVerbs::remove(ControlPtr control) {
   Status status = arguments.finish();
   if (status.ok() && if_empty) status = LevelCheck(ctx_, peers_).check_level(kv::kIsolationLevel);
   if (!status.ok()) return control->fail(status);
-  if (if_empty && name != kDefaultKeyspace) return remove_if_empty(std::move(control), name);
-  auto edit = [name](Placement* placement) { return placement->remove(name); };
-  change(std::move(control), edit, await_members(name, /*creates=*/false));
+  const uint64_t patient_until_ms = std::midpoint(ctx_.now_ms(), control->deadline_ms);
+  try_deletion(std::move(control), {name, if_empty, patient_until_ms});
+}
+
+// A keyspace serves without `default`, so a majority that misses the deletion would acknowledge
+// writes and lose them.  That is checked before the change, and again before the response.
+void KeyspaceVerbs::try_deletion(ControlPtr control, const Deletion& deletion) {
+  survey(std::move(control), [=, this](ControlPtr call, const Survey& found) {
+    const std::string& name = deletion.name;
+    const Keyspace* keyspace = catalog_->find(name);
+    if (keyspace == nullptr) {
+      Catalog copy = *catalog_;
+      return call->fail(placement_of(&copy).remove(name));
+    }
+    const auto silent = found.unaware_majority(*keyspace, ctx_.membership(), found, 0);
+    if (!silent.empty()) {
+      const Status refusal = may_serve_on(name, silent);
+      if (ctx_.now_ms() >= deletion.patient_until_ms) return call->fail(refusal);
+      deletions_.emplace(held_.hold(std::move(call), refusal), deletion);
+      return;
+    }
+    const Changed deleted =
+        await_members(name, [this, found, old = *keyspace](const Survey& later, uint64_t version) {
+          const auto unaware = found.unaware_majority(old, ctx_.membership(), later, version);
+          return unaware.empty() ? Status() : deletion_unconfirmed(old.name, unaware);
+        });
+    if (deletion.if_empty) return remove_if_empty(std::move(call), deletion, found, deleted);
+    change(
+        std::move(call), [name](Placement* placement) { return placement->remove(name); }, deleted);
+  });
 }
 
 // Takes one step of "Deleting an empty keyspace" in README.md.
-void KeyspaceVerbs::remove_if_empty(ControlPtr control, const std::string& name) {
-  survey(std::move(control), [=, this](ControlPtr surveyed, const Survey& found) {
-    const auto keys = std::make_shared<std::optional<uint64_t>>();
-    const auto edit = [=](Placement* placement) {
-      const Result<Keyspace*> keyspace = placement->find(name);
-      if (!keyspace) return keyspace.status();
-      if (!found.has_leader(**keyspace)) return not_empty("may have keys");
-      (*keyspace)->keep_empty(true);
-      *keys = found.keys_under_quota(**keyspace);
-      if (*keys == 0U) return placement->remove(name);
-      if (*keys) (*keyspace)->keep_empty(false);
-      return Status();
-    };
-    change(std::move(surveyed), edit,
-           [=, this](ControlPtr call, uint64_t version, const std::string& moves) {
-             if (*keys == 0U)
-               return await_members(name, /*creates=*/false)(std::move(call), version, moves);
-             if (*keys)
-               return call->fail(
-                   not_empty(fmt::format("has {} key{}", **keys, *keys == 1U ? "" : "s")));
-             deletions_.emplace(
-                 held_.hold(std::move(call),
-                            {Code::kTimeout, "the keyspace has not confirmed that it is empty"}),
-                 name);
-           });
-  });
+void KeyspaceVerbs::remove_if_empty(ControlPtr control, const Deletion& deletion,
+                                    const Survey& found, const Changed& deleted) {
+  const auto keys = std::make_shared<std::optional<uint64_t>>();
+  const auto edit = [=](Placement* placement) {
+    const Result<Keyspace*> keyspace = placement->find(deletion.name);
+    if (!keyspace) return keyspace.status();
+    if (!found.has_leader(**keyspace)) return not_empty("may have keys");
+    (*keyspace)->keep_empty(true);
+    *keys = found.keys_under_quota(**keyspace);
+    if (*keys == 0U) return placement->remove(deletion.name);
+    if (*keys) (*keyspace)->keep_empty(false);
+    return Status();
+  };
+  change(
+      std::move(control), edit,
+      [=, this](ControlPtr call, uint64_t version, const std::string& moves) {
+        if (*keys == 0U) return deleted(std::move(call), version, moves);
+        if (*keys)
+          return call->fail(not_empty(fmt::format("has {} key{}", **keys, *keys == 1U ? "" : "s")));
+        deletions_.emplace(
+            held_.hold(std::move(call),
+                       {Code::kTimeout, "the keyspace has not confirmed that it is empty"}),
+            deletion);
+      });
 }
 
 void KeyspaceVerbs::recover(ControlPtr control) {
@@ -179,7 +222,7 @@ void KeyspaceVerbs::start_recovery(ControlPtr control, const RecoveryRequest& re
     if (is_repeated) {
       const std::string& source = current->find(current->founders.members.front().id)->node_name;
       *response =
-          describe_recovery(*current, current->staying(),
+          describe_recovery(*current, current->wanted_among(0),
                             {restores ? std::vector<ReplicaInfo>() : old->replicas, source}, found);
       const std::string& wanted = restores ? request.backup_node : request.from;
       if (wanted.empty() || wanted == source) return Status();
@@ -189,7 +232,7 @@ void KeyspaceVerbs::start_recovery(ControlPtr control, const RecoveryRequest& re
     if (!survivors) return survivors.status();
     Keyspace& keyspace = **placement->find(request.name);
     if (Status s = restores ? inherit_access(ctx_, &keyspace) : Status(); !s.ok()) return s;
-    const size_t replicas_before = keyspace.staying();
+    const size_t replicas_before = keyspace.wanted_among(0);
     placement->set_findings(found.findings(*catalog_, ctx_.membership()));
     Status status = placement->recover(request.name, ctx_.identity().cluster, survivors->replicas,
                                        survivors->source);
@@ -203,7 +246,7 @@ void KeyspaceVerbs::start_recovery(ControlPtr control, const RecoveryRequest& re
                   });
   }
   Catalog copy = *catalog_;
-  Placement placement(&copy, hosts());
+  Placement placement = placement_of(&copy);
   if (Status s = edit(&placement); !s.ok()) return control->fail(s);
   control->finish(Code::kOk, {}, *response);
 }
@@ -275,7 +318,7 @@ void KeyspaceVerbs::get(ControlPtr control) {
       return call->finish(Code::kOk, {}, text_of(found.describe_default(ctx_)));
     const Keyspace* keyspace = catalog_->find(name);
     if (keyspace == nullptr) return call->fail(keyspace_not_found(name));
-    call->finish(Code::kOk, {}, text_of(found.describe(*keyspace, *catalog_, ctx_.membership())));
+    call->finish(Code::kOk, {}, text_of(found.describe(*keyspace, *catalog_, ctx_)));
   });
 }
 
@@ -309,6 +352,12 @@ void KeyspaceVerbs::plan_moves(ControlPtr control, const Status& arguments, cons
 }
 
 void KeyspaceVerbs::change_automatically(std::function<void(Placement*)> edit) {
+  // Usually nothing changes, which is not worth a round with the other members.
+  Catalog copy = *catalog_;
+  Placement trial = placement_of(&copy);
+  edit(&trial);
+  if (copy == *catalog_) return;
+  if (!trial.moves().empty()) KVS_LOG(kInfo, "keyspace", "starting {}", moves_document(trial));
   ControlPtr call = own_request(Addressee::kCluster, "keyspace.move", {},
                                 ctx_.now_ms() + kAutomaticChangeMs, [](ControlOutcome&&) {});
   call->may_forward = false;
@@ -329,7 +378,7 @@ void KeyspaceVerbs::change(ControlPtr control, Edit edit, Changed changed) {
 
 void KeyspaceVerbs::propose(ControlPtr control, const Edit& edit, const Changed& changed) {
   Catalog catalog = *catalog_;
-  Placement placement(&catalog, hosts());
+  Placement placement = placement_of(&catalog);
   if (Status s = edit(&placement); !s.ok()) return control->fail(s);
   const std::string moves = moves_document(placement);
   if (catalog == *catalog_) return changed(std::move(control), catalog.version, moves);
@@ -352,12 +401,14 @@ void KeyspaceVerbs::propose(ControlPtr control, const Edit& edit, const Changed&
       });
 }
 
-// The client's next request may go to any node.  The change is committed, so the wait ends with
-// success in any case, and early enough for the response to arrive.
-KeyspaceVerbs::Changed KeyspaceVerbs::await_members(const std::string& name, bool creates) {
+// The client's next request may go to any node.  The change is committed, so the wait ends early
+// enough for the response to arrive, and with success unless `has_stopped` objects.
+KeyspaceVerbs::Changed KeyspaceVerbs::await_members(const std::string& name,
+                                                    StopCheck has_stopped) {
   return [=, this](ControlPtr call, uint64_t version, const std::string&) {
     const uint64_t until_ms = (ctx_.now_ms() + call->deadline_ms) / 2;
-    check({held_.hold_proposed(std::move(call)), name, creates, version, until_ms});
+    check({held_.hold_proposed(std::move(call)), name, /*creates=*/!has_stopped, version, until_ms,
+           has_stopped});
   };
 }
 
@@ -365,34 +416,41 @@ void KeyspaceVerbs::tick() {
   for (const Wait& wait : std::exchange(waits_, {})) {
     if (held_.contains(wait.call)) check(wait);
   }
-  for (const auto& [number, name] : std::exchange(deletions_, {})) {
-    if (ControlPtr call = held_.take(number)) remove_if_empty(std::move(call), name);
+  for (const auto& [number, deletion] : std::exchange(deletions_, {})) {
+    if (ControlPtr call = held_.take(number)) try_deletion(std::move(call), deletion);
   }
 }
 
-void KeyspaceVerbs::check(const Wait& wait) {
-  take_survey(ctx_, local_, &forwarder_, wait.until_ms, [this, wait](const Survey& found) {
+void KeyspaceVerbs::check(Wait wait) {
+  take_survey(ctx_, local_, &forwarder_, wait.until_ms, [this, wait](const Survey& found) mutable {
+    const Status stopped = wait.has_stopped ? wait.has_stopped(found, wait.version) : Status();
+    if (stopped.ok()) wait.has_stopped = nullptr;
     const Keyspace* keyspace = wait.creates ? catalog_->find(wait.name) : nullptr;
     const bool is_done =
-        found.all_know(wait.version) &&
+        stopped.ok() && found.all_know(wait.version) &&
         (keyspace == nullptr || found.is_serving(*keyspace) || has_failed(*keyspace, found));
     if (!is_done && ctx_.now_ms() < wait.until_ms && !ctx_.failed()) return waits_.push_back(wait);
     const ControlPtr call = held_.take(wait.call);
     if (!call) return;
+    if (!stopped.ok()) return call->fail(stopped);
     call->finish(
         Code::kOk, {},
-        text_of(keyspace != nullptr ? found.describe(*keyspace, *catalog_, ctx_.membership())
+        text_of(keyspace != nullptr ? found.describe(*keyspace, *catalog_, ctx_)
                                     : auth::Document{{"name", wait.name}, {"deleted", true}}));
   });
 }
 
-std::vector<Host> KeyspaceVerbs::hosts() const {
-  std::vector<Host> all;
-  for (const MemberInfo& member : ctx_.membership().members()) {
-    all.push_back({member.id, member.name,
-                   member.id == ctx_.identity().id || peers_.is_connected(member.id)});
+Placement KeyspaceVerbs::placement_of(Catalog* catalog) const {
+  std::vector<Host> hosts = hosts_of(ctx_);
+  for (Host& host : hosts) {
+    if (host.id == ctx_.identity().id) {
+      host.zone = ctx_.identity().zone.name;
+      continue;
+    }
+    host.connected = peers_.is_connected(host.id);
+    if (const PeerInfo* peer = peers_.find(host.id)) host.zone = peer->handshake.zone.name;
   }
-  return all;
+  return {catalog, std::move(hosts), ctx_.applied().feature_level};
 }
 
 }  // namespace kvstore::node

@@ -50,7 +50,7 @@ class KeyspaceVerbs {
   // Confirms the leadership and asks the members.  Fails the call instead if that takes too long.
   void survey(ControlPtr control, std::function<void(ControlPtr, const Survey&)> respond,
               const std::string& backup_of = "");
-  // Tries once to make a change that no client has asked for.
+  // Tries once to make a change that no client has asked for.  `edit` may run several times.
   void change_automatically(std::function<void(Placement*)> edit);
   // Repeats the surveys of the requests that wait for the members.
   void tick();
@@ -60,6 +60,8 @@ class KeyspaceVerbs {
   // `version` is that of the catalog which has the change.
   // `moves` is the response of the verbs that move replicas.
   using Changed = std::function<void(ControlPtr, uint64_t version, const std::string& moves)>;
+  // Returns an error if a keyspace may still serve that the catalog of this version lacks.
+  using StopCheck = std::function<Status(const Survey&, uint64_t version)>;
   // A request that waits until the members have followed its creation or deletion.
   struct Wait {
     uint64_t call;  // in held_
@@ -67,18 +69,26 @@ class KeyspaceVerbs {
     bool creates;
     uint64_t version;
     uint64_t until_ms;
+    StopCheck has_stopped;  // null after a creation, and once it has passed
+  };
+  struct Deletion {
+    std::string name;
+    bool if_empty;
+    uint64_t patient_until_ms;  // until then, it waits for members that do not respond
   };
 
   void change(ControlPtr control, Edit edit, Changed changed);
   void propose(ControlPtr control, const Edit& edit, const Changed& changed);
   // Takes a survey first, so that it starts no move that can never end.
   void plan_moves(ControlPtr control, const Status& arguments, const Edit& plan);
-  void remove_if_empty(ControlPtr control, const std::string& name);
+  void try_deletion(ControlPtr control, const Deletion& deletion);
+  void remove_if_empty(ControlPtr control, const Deletion& deletion, const Survey& found,
+                       const Changed& deleted);
   void start_recovery(ControlPtr control, const RecoveryRequest& request, bool is_dry_run,
                       const Survey& found);
-  Changed await_members(const std::string& name, bool creates);
-  void check(const Wait& wait);
-  std::vector<Host> hosts() const;
+  Changed await_members(const std::string& name, StopCheck has_stopped = nullptr);
+  void check(Wait wait);
+  Placement placement_of(Catalog* catalog) const;
 
   const Context& ctx_;
   const AppliedCatalog& catalog_;
@@ -89,9 +99,8 @@ class KeyspaceVerbs {
   Forwarder& forwarder_;
   HeldCalls& held_;
 
-  std::vector<Wait> waits_;  // between two surveys
-  std::map<uint64_t, std::string>
-      deletions_;  // likewise, for remove_if_empty(); by number in held_
+  std::vector<Wait> waits_;                 // between two surveys
+  std::map<uint64_t, Deletion> deletions_;  // likewise, for try_deletion(); by number in held_
 };
 
 }  // namespace kvstore::node

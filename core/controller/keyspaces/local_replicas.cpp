@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "controller/keyspaces/hosts.hpp"
 #include "node/auth/documents.hpp"
 #include "node/json_bytes.hpp"
 #include "node/json_fields.hpp"
@@ -100,6 +101,7 @@ void LocalReplicas::describe(ControlPtr control, uint64_t token) const {
 }
 
 std::string LocalReplicas::problem() const {
+  const size_t eligible_hosts = count_eligible(hosts_of(ctx_), *catalog_);
   std::vector<std::string> problems;
   for (const auto& [id, local] : replicas_) {
     const Keyspace* keyspace = catalog_->keyspace_of(id);
@@ -111,6 +113,8 @@ std::string LocalReplicas::problem() const {
       problems.push_back(fmt::format("in '{}', {}", keyspace->name, local.progress.dispute));
     } else if (local.view && serves_requests(*local.view) && !local.view->leader) {
       problems.push_back(fmt::format("'{}' has no leader", keyspace->name));
+    } else if (const std::string lack = shortage_of(*keyspace, eligible_hosts); !lack.empty()) {
+      problems.push_back(fmt::format("'{}' {}", keyspace->name, lack));
     }
   }
   return fmt::format("{}", fmt::join(problems, "; "));

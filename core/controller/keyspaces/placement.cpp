@@ -12,8 +12,6 @@
 namespace kvstore::node {
 namespace {
 
-constexpr size_t kReplicasDefault = 3;
-
 // The result is a version 4 UUID that is as unique as `cluster`.
 wire::ClusterId derive_cluster_id(wire::ClusterId cluster, uint64_t group) {
   raft::Random random(group);
@@ -49,33 +47,62 @@ Status check_count(uint64_t replicas) {
 
 }  // namespace
 
+// Earlier versions did not record whether a number was given.  A keyspace that leaves nodes unused
+// may be small on purpose, so only one that fills its cluster grows with it.
+Placement::Placement(Catalog* catalog, std::vector<Host> hosts, uint32_t feature_level)
+    : catalog_(*catalog),
+      hosts_(std::move(hosts)),
+      remembers_(feature_level >= kv::kWantedReplicasLevel) {
+  for (Keyspace& keyspace : catalog_.keyspaces) {
+    if (keyspace.wanted != 0) continue;
+    want(&keyspace, keyspace.staying(), keyspace.staying() >= count_eligible(hosts_, catalog_));
+  }
+}
+
+void Placement::want(Keyspace* keyspace, size_t replicas, bool grows) const {
+  if (!remembers_) return;
+  keyspace->wanted = std::min(replicas, Keyspace::kReplicasMax);
+  keyspace->grows = grows && replicas < Keyspace::kReplicasDefault;
+}
+
+// Returns how many of these replicas the cluster has nodes for.
+Result<size_t> Placement::reachable_count(size_t replicas) const {
+  const size_t nodes = std::max<size_t>(count_eligible(hosts_, catalog_), 1);
+  if (replicas <= nodes || remembers_) return std::min(replicas, nodes);
+  return Status(
+      Code::kConflict,
+      fmt::format("each of {} replicas needs a node, but the cluster has only {} that are "
+                  "neither learners nor drained",
+                  replicas, nodes));
+}
+
 Status Placement::create(Keyspace keyspace, const wire::ClusterId& cluster, uint64_t replicas,
                          std::vector<std::string> nodes, const std::string& backup_node) {
   if (Status s = check_new(catalog_, keyspace.name); !s.ok()) return s;
-  if (replicas == 0)
-    replicas = nodes.empty() ? std::min(kReplicasDefault, hosts_.size()) : nodes.size();
+  const bool grows = replicas == 0 && nodes.empty();
+  if (grows)
+    replicas = std::clamp<size_t>(count_eligible(hosts_, catalog_), 1, Keyspace::kReplicasDefault);
+  if (replicas == 0) replicas = nodes.size();
   if (!nodes.empty() && nodes.size() != replicas)
     return bad_request(fmt::format("'replicas' is {}, but 'nodes' has {}", replicas, nodes.size()));
   if (Status s = check_count(replicas); !s.ok()) return s;
-  if (nodes.empty() && replicas > hosts_.size()) {
-    return {Code::kConflict,
-            fmt::format("each of {} replicas needs a node, but the cluster has only {} nodes",
-                        replicas, hosts_.size())};
-  }
+  const Result<size_t> count = nodes.empty() ? reachable_count(replicas) : nodes.size();
+  if (!count) return count.status();
+  want(&keyspace, replicas, grows);
+  keyspace.is_pinned = remembers_ && !nodes.empty();
   keyspace.is_restored = !backup_node.empty();
   if (keyspace.is_restored && nodes.empty()) nodes = {backup_node};
   if (keyspace.is_restored && std::ranges::count(nodes, backup_node) == 0)
     return bad_request(fmt::format("'nodes' must list '{}', which has the backup", backup_node));
-  for (size_t i = 0; i < replicas; ++i) {
-    const Result<const Host*> host =
-        i < nodes.size() ? named_host(nodes[i]) : emptiest_host(keyspace);
+  for (size_t i = 0; i < *count; ++i) {
+    const Result<const Host*> host = i < nodes.size() ? named_host(nodes[i]) : best_host(keyspace);
     if (!host) return host.status();
     if (*host == nullptr) return no_free_node(keyspace);
     if (has_replica_on(keyspace, (*host)->name))
       return bad_request(fmt::format("'nodes' lists '{}' twice", (*host)->name));
     if (Status s = add_replica(&keyspace, **host, i); !s.ok()) return s;
   }
-  KVS_ASSERT(keyspace.staying() == replicas);
+  KVS_ASSERT(keyspace.staying() == *count);
   found_group(&keyspace, cluster, backup_node);
   const auto at = std::ranges::lower_bound(catalog_.keyspaces, keyspace.name, {}, &Keyspace::name);
   catalog_.keyspaces.insert(at, std::move(keyspace));
@@ -111,10 +138,10 @@ Status Placement::recover(const std::string& name, const wire::ClusterId& cluste
   std::erase_if(catalog_.predecessors, [&](const Keyspace& k) { return k.name == name; });
   if (!old.replicas.empty()) catalog_.predecessors.push_back(std::move(old));
 
-  const size_t count = keyspace.staying();
+  const size_t count = keyspace.wanted_among(count_eligible(hosts_, catalog_));
   const std::vector<ReplicaInfo> before = std::exchange(keyspace.replicas, {});
   if (Status s = add_replica(&keyspace, **founder, 0); !s.ok()) return s;
-  // Clients know the old nodes, so these come first.  Too few nodes must not prevent a recovery.
+  // Clients know the old nodes, so these come first.  If there are too few, mend() adds the rest.
   const auto add = [&](const Host* host) {
     return host != nullptr && keyspace.staying() < count && is_usable(*host) &&
            !has_replica_on(keyspace, host->name) &&
@@ -123,8 +150,9 @@ Status Placement::recover(const std::string& name, const wire::ClusterId& cluste
   for (const ReplicaInfo& replica : before) {
     if (const auto host = named_host(replica.node_name); host && !replica.leaving) add(*host);
   }
-  while (add(emptiest_host(keyspace))) {
+  while (add(best_host(keyspace))) {
   }
+  want(&keyspace, std::max(keyspace.wanted, keyspace.staying()), keyspace.grows);
   keyspace.is_restored = true;
   found_group(&keyspace, cluster, source);
   return Status();
@@ -145,22 +173,25 @@ Status Placement::resize(const std::string& name, uint64_t replicas) {
   if (!found) return found.status();
   Keyspace& keyspace = **found;
   if (Status s = check_count(replicas); !s.ok()) return s;
-  if (replicas == keyspace.staying()) return Status();
+  const Result<size_t> count = replicas > keyspace.staying() ? reachable_count(replicas) : replicas;
+  if (!count) return count.status();
+  want(&keyspace, replicas, /*grows=*/false);
+  if (*count <= keyspace.staying() && keyspace.staying() <= replicas) return Status();
   if (Status s = check_quorum(keyspace); !s.ok()) return s;
   if (keyspace.staying() != keyspace.replicas.size())
     return {Code::kConflict, fmt::format("replicas of '{}' are being moved: wait for them", name)};
-  while (keyspace.staying() < replicas) {
-    const Host* host = emptiest_host(keyspace);
+  while (keyspace.staying() < *count) {
+    const Host* host = best_host(keyspace);
     if (host == nullptr) return no_free_node(keyspace);
     if (Status s = add_replica(&keyspace, *host, keyspace.replicas.size()); !s.ok()) return s;
     moves_.push_back({name, "", host->name});
   }
-  // Those that do not respond go first, and the preferred leader last.
+  // Those that do not respond go first.  Among equal places, the preferred leader goes last.
   const auto rank = [&](const ReplicaInfo& r) {
-    const auto host = std::ranges::find(hosts_, r.node, &Host::id);
+    const Host* host = host_of(r.node);
     return std::tuple(!r.leaving, found_.lost_replicas.contains(r.id),
-                      host == hosts_.end() || !host->connected, &r != &keyspace.preferred_leader(),
-                      load(r.node));
+                      host == nullptr || !host->connected, risk_of(keyspace, r),
+                      &r != &keyspace.preferred_leader(), load(r.node));
   };
   while (keyspace.staying() > replicas) {
     ReplicaInfo& replica = *std::ranges::max_element(keyspace.replicas, {}, rank);
@@ -197,9 +228,28 @@ Status Placement::move(const std::string& name, const std::string& from, const s
 }
 
 Status Placement::move_to(Keyspace* keyspace, const ReplicaInfo& old, const std::string& to) {
-  const Result<const Host*> host = to.empty() ? emptiest_host(*keyspace) : named_host(to);
+  const Result<const Host*> host = to.empty() ? best_host(*keyspace, old.id) : named_host(to);
   if (!host) return host.status();
-  return *host == nullptr ? no_free_node(*keyspace) : move_replica(keyspace, old, **host);
+  if (*host == nullptr) return shrink_for_drain(keyspace, old) ? Status() : no_free_node(*keyspace);
+  // Without a pin, mend() would take back what the user has asked for.
+  const Host* origin = host_of(old.node);
+  const bool pins = remembers_ && origin != nullptr && is_usable(*origin) &&
+                    risk_of(*keyspace, old) < risk_at(*keyspace, (*host)->id, old.id);
+  Status status = move_replica(keyspace, old, **host);
+  if (status.ok() && pins) keyspace->is_pinned = true;
+  return status;
+}
+
+// A keyspace that grows with the cluster also shrinks with it, or its first node could never leave.
+bool Placement::shrink_for_drain(Keyspace* keyspace, const ReplicaInfo& old) {
+  if (!keyspace->grows || !catalog_.drained.contains(old.node) || keyspace->staying() == 1 ||
+      keyspace->staying() <= count_eligible(hosts_, catalog_) ||
+      count_eligible(hosts_, catalog_) == 0)
+    return false;
+  moves_.push_back({keyspace->name, old.node_name, ""});
+  std::ranges::find(keyspace->replicas, old.id, &ReplicaInfo::id)->leaving = true;
+  want(keyspace, keyspace->staying(), /*grows=*/true);
+  return true;
 }
 
 Status Placement::move_all(const std::string& from, const std::string& to) {
@@ -236,12 +286,59 @@ Status Placement::undrain(const std::string& name) {
 }
 
 void Placement::rebalance() {
+  for (Keyspace& keyspace : catalog_.keyspaces) {
+    keyspace.is_pinned = false;
+    while (check_quorum(keyspace).ok() && spread(&keyspace)) {
+    }
+  }
   while (even_out_replicas()) {
   }
   // Each change reduces the sum of the squares of the counts, so this ends.
   const auto even_out = [this](Keyspace& keyspace) { return even_out_leader(&keyspace); };
   while (std::ranges::count_if(catalog_.keyspaces, even_out) != 0) {
   }
+}
+
+void Placement::mend() {
+  if (!remembers_) return;
+  for (Host& host : hosts_) host.connected = host.connected && found_.room_bytes.contains(host.id);
+  const auto is_sound = [this](const ReplicaInfo& replica) {
+    return !replica.leaving && found_.sound_voters.contains(replica.id);
+  };
+  for (Keyspace& keyspace : catalog_.keyspaces) {
+    if (!std::ranges::all_of(keyspace.replicas, is_sound)) continue;
+    if (!grow(&keyspace) && !keyspace.is_pinned) spread(&keyspace);
+  }
+}
+
+// Returns true if it has added a replica.
+bool Placement::grow(Keyspace* keyspace) {
+  const size_t before = keyspace->staying();
+  while (keyspace->staying() < keyspace->wanted_among(count_eligible(hosts_, catalog_))) {
+    const Host* host = best_host(*keyspace);
+    if (host == nullptr || !add_replica(keyspace, *host, keyspace->replicas.size()).ok()) break;
+    moves_.push_back({keyspace->name, "", host->name});
+    want(keyspace, std::max(keyspace->wanted, keyspace->staying()), keyspace->grows);
+  }
+  return keyspace->staying() != before;
+}
+
+// Moves the replica with the worst place, if there is a better one.  Each such move leaves fewer
+// replicas on learners, or as many and more even zones, so repeating it ends.
+bool Placement::spread(Keyspace* keyspace) {
+  const auto rank = [&](const ReplicaInfo& r) {
+    return std::tuple(!r.leaving && host_of(r.node) != nullptr, risk_of(*keyspace, r),
+                      &r != &keyspace->preferred_leader());
+  };
+  const ReplicaInfo& worst = *std::ranges::max_element(keyspace->replicas, {}, rank);
+  if (worst.leaving || host_of(worst.node) == nullptr) return false;
+  const Risk risk = risk_of(*keyspace, worst);
+  const auto is_better = [&](const Host& host) {
+    return is_usable(host) && risk_at(*keyspace, host.id, worst.id) < risk;
+  };
+  if (std::ranges::none_of(hosts_, is_better)) return false;  // this is much cheaper than the rest
+  const Host* to = best_host(*keyspace, worst.id);
+  return to != nullptr && is_better(*to) && move_replica(keyspace, worst, *to).ok();
 }
 
 void Placement::drop(raft::NodeId replica) {
@@ -285,6 +382,28 @@ Result<const Host*> Placement::named_host(const std::string& name) const {
   return not_a_member(name);
 }
 
+// Returns null if the node is not a member.
+const Host* Placement::host_of(raft::NodeId node) const {
+  const auto found = std::ranges::find(hosts_, node, &Host::id);
+  return found == hosts_.end() ? nullptr : &*found;
+}
+
+// It does not count the replica `without`, which the one on `node` would replace.
+Placement::Risk Placement::risk_at(const Keyspace& keyspace, raft::NodeId node,
+                                   raft::NodeId without) const {
+  const Host* host = host_of(node);
+  if (host == nullptr) return {};
+  const auto is_near = [&](const ReplicaInfo& other) {
+    const Host* place = host_of(other.node);
+    return !other.leaving && other.id != without && place != nullptr && place->zone == host->zone;
+  };
+  return {host->is_learner, static_cast<size_t>(std::ranges::count_if(keyspace.replicas, is_near))};
+}
+
+Placement::Risk Placement::risk_of(const Keyspace& keyspace, const ReplicaInfo& replica) const {
+  return risk_at(keyspace, replica.node, replica.id);
+}
+
 Status Placement::check_quorum(const Keyspace& keyspace) const {
   const auto loss = found_.lost_quorums.find(keyspace.group);
   return loss != found_.lost_quorums.end() ? loss->second : Status();
@@ -314,25 +433,27 @@ Status Placement::no_free_node(const Keyspace& keyspace) const {
     if (!is_usable(host) || has_replica_on(keyspace, host.name)) continue;
     if (Status s = check_room(keyspace, host); !s.ok()) return s;
   }
-  return {Code::kConflict,
-          fmt::format("no other node can take a replica of '{}': it must be connected, not be "
-                      "drained, have none of them yet, and host fewer than {} keyspaces; add or "
-                      "start a node",
-                      keyspace.name, Catalog::kNodeReplicasMax + 1)};
+  return {
+      Code::kConflict,
+      fmt::format("no other node can take a replica of '{}': it must be connected, be "
+                  "neither a learner nor drained, have none of them yet, and host fewer than {} "
+                  "keyspaces; add or start a node, or ask for fewer replicas",
+                  keyspace.name, Catalog::kNodeReplicasMax + 1)};
 }
 
 bool Placement::is_usable(const Host& host) const {
-  return host.connected && !catalog_.drained.contains(host.id);
+  return host.connected && is_eligible(host, catalog_);
 }
 
-// Returns null if no node can take a replica of the keyspace.
-const Host* Placement::emptiest_host(const Keyspace& keyspace) const {
+// Returns null if no node can take a replica of the keyspace.  See risk_at() for `without`.
+const Host* Placement::best_host(const Keyspace& keyspace, raft::NodeId without) const {
   // The first replica is the preferred leader.  The others leave room on the nodes that will get
   // the next ones.
   const auto rank = [&](const Host& host) {
     const size_t leads = leaderships(host.id);
-    return keyspace.replicas.empty() ? std::pair(leads, load(host.id))
-                                     : std::pair(load(host.id), SIZE_MAX - leads);
+    return std::pair(risk_at(keyspace, host.id, without),
+                     keyspace.replicas.empty() ? std::pair(leads, load(host.id))
+                                               : std::pair(load(host.id), SIZE_MAX - leads));
   };
   const Host* best = nullptr;
   for (const Host& host : hosts_) {
@@ -430,6 +551,7 @@ bool Placement::even_out_replicas() {
         const ReplicaInfo* old = keyspace.staying_on(from->name);
         if (old == nullptr || old->node != from->id || has_replica_on(keyspace, to->name)) continue;
         if (!check_quorum(keyspace).ok() || !check_room(keyspace, *to).ok()) continue;
+        if (risk_of(keyspace, *old) < risk_at(keyspace, to->id, old->id)) continue;
         if (best == nullptr || rank(keyspace) < rank(*best)) best = &keyspace;
       }
       if (best != nullptr && move_replica(best, *best->staying_on(from->name), *to).ok())
@@ -443,8 +565,8 @@ bool Placement::even_out_replicas() {
 bool Placement::even_out_leader(Keyspace* keyspace) {
   const size_t most = leaderships(keyspace->preferred_leader().node);
   for (ReplicaInfo& replica : keyspace->replicas) {
-    const auto host = std::ranges::find(hosts_, replica.node, &Host::id);
-    if (replica.leaving || host == hosts_.end() || !host->connected) continue;
+    const Host* host = host_of(replica.node);
+    if (replica.leaving || host == nullptr || !host->connected || host->is_learner) continue;
     if (leaderships(replica.node) + 1 >= most) continue;
     std::swap(replica, keyspace->replicas.front());
     return true;

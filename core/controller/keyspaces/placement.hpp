@@ -5,36 +5,34 @@
 #include <map>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "controller/keyspaces/catalog.hpp"
+#include "controller/keyspaces/hosts.hpp"
 
 namespace kvstore::node {
 
-// A member of `default`.
-struct Host {
-  raft::NodeId id;
-  std::string name;
-  bool connected = true;  // others are chosen only if the caller names them
-};
-
 // Edits one catalog.  Discard the catalog after an error.
 //
+// A replica goes to the zone that has the fewest of its keyspace, and there to the emptiest node.
 // A move only marks the old replica as leaving and lists a new one.  The group's leader then
 // carries it out (GroupKeeper), and drop() ends it.
 class Placement {
  public:
   struct Move {
-    std::string keyspace, from, to;  // after resize(), one of the nodes is empty
+    std::string keyspace, from, to;  // one node is empty if the number of replicas changes
   };
 
-  Placement(Catalog* catalog, std::vector<Host> hosts)
-      : catalog_(*catalog), hosts_(std::move(hosts)) {}
+  // From kv::kWantedReplicasLevel, it gives each keyspace that lacks one a wanted number.
+  Placement(Catalog* catalog, std::vector<Host> hosts,
+            uint32_t feature_level = kv::kWantedReplicasLevel);
 
   // The results of a survey.  A missing entry imposes no restriction.
   struct Findings {
     std::set<raft::NodeId> lost_replicas;         // whose files are gone
     std::set<raft::NodeId> lost_spares;           // lost, but not needed for a majority
+    std::set<raft::NodeId> sound_voters;          // with a leader, and not in a dispute
     std::set<raft::NodeId> may_stay;              // leaving replicas whose move can be cancelled
     std::map<uint64_t, Status> lost_quorums;      // by group: why it cannot carry out a move
     std::map<uint64_t, uint64_t> copy_bytes;      // by group
@@ -43,8 +41,8 @@ class Placement {
   void set_findings(Findings findings) { found_ = std::move(findings); }
 
   // Adds `keyspace`, which needs only its name, its settings and what it inherits.  It goes to
-  // `nodes`, or to the `replicas` nodes that have the fewest.  If neither is given, it gets three
-  // replicas, or one on each node of a smaller cluster.  Its cluster id is derived from `cluster`.
+  // `nodes`, or gets `replicas`, or else grows with the cluster.  A cluster that is too small gives
+  // it one on each eligible node.  Its cluster id is derived from `cluster`.
   // The backup of a restored keyspace must be on `backup_node`, which gets a replica in any case.
   Status create(Keyspace keyspace, const wire::ClusterId& cluster, uint64_t replicas,
                 std::vector<std::string> nodes, const std::string& backup_node = "");
@@ -53,7 +51,7 @@ class Placement {
   // founder starts from the backup on `source`.
   Status recover(const std::string& name, const wire::ClusterId& cluster,
                  std::vector<ReplicaInfo> survivors, const std::string& source);
-  // Adds replicas, or lets some leave: first the lost ones, then those on the fullest nodes.
+  // Adds replicas as create() does, or lets some leave: first the lost ones, then the worst placed.
   Status resize(const std::string& name, uint64_t replicas);
   Status remove(const std::string& name);
   // If `to` is empty, chooses the node.  If it equals `from`, the replica is built again.
@@ -66,9 +64,12 @@ class Placement {
   // Moves every replica away, and chooses the node for no other until undrain().
   Status drain(const std::string& name);
   Status undrain(const std::string& name);
-  // Moves replicas until the numbers on the usable nodes differ by at most one.  Then spreads
-  // the preferred leaders.
+  // Unpins and spreads all keyspaces.  Then moves replicas until the numbers on the usable nodes
+  // differ by at most one, as far as the zones allow.  Then spreads the preferred leaders.
   void rebalance();
+  // Gives each keyspace whose replicas are all sound voters those that it lacks, or else moves one
+  // to a better place.  It chooses only nodes that have reported their room.
+  void mend();
   // Forgets a leaving replica that its group has removed, or the predecessor that has the replica.
   // Ignores any other id.
   void drop(raft::NodeId replica);
@@ -88,18 +89,29 @@ class Placement {
   const std::string& problem() const { return problem_; }
 
  private:
+  // How bad a place is for a replica: on a learner, and with how many others in the zone.
+  using Risk = std::pair<bool, size_t>;
+
+  void want(Keyspace* keyspace, size_t replicas, bool grows) const;
+  Result<size_t> reachable_count(size_t replicas) const;
+  const Host* host_of(raft::NodeId node) const;
+  Risk risk_at(const Keyspace& keyspace, raft::NodeId node, raft::NodeId without = {}) const;
+  Risk risk_of(const Keyspace& keyspace, const ReplicaInfo& replica) const;
+  bool grow(Keyspace* keyspace);
+  bool spread(Keyspace* keyspace);
   Result<const Host*> named_host(const std::string& name) const;
   Status check_quorum(const Keyspace& keyspace) const;
   uint64_t copy_bytes(const Keyspace& keyspace, const Host& to) const;
   Status check_room(const Keyspace& keyspace, const Host& host) const;
   Status no_free_node(const Keyspace& keyspace) const;
   bool is_usable(const Host& host) const;
-  const Host* emptiest_host(const Keyspace& keyspace) const;
+  const Host* best_host(const Keyspace& keyspace, raft::NodeId without = {}) const;
   Status add_replica(Keyspace* keyspace, const Host& host, size_t position);
   void found_group(Keyspace* keyspace, const wire::ClusterId& cluster,
                    const std::string& only_node);
   Status move_to(Keyspace* keyspace, const ReplicaInfo& old, const std::string& to);
   Status move_replica(Keyspace* keyspace, const ReplicaInfo& old, const Host& to);
+  bool shrink_for_drain(Keyspace* keyspace, const ReplicaInfo& old);
   bool cancel_move(Keyspace* keyspace, const ReplicaInfo& target, const Host& origin);
   bool even_out_replicas();
   bool even_out_leader(Keyspace* keyspace);
@@ -107,7 +119,8 @@ class Placement {
   size_t leaderships(raft::NodeId node) const;
 
   Catalog& catalog_;
-  const std::vector<Host> hosts_;
+  std::vector<Host> hosts_;
+  const bool remembers_;  // the feature level allows Keyspace::wanted
   Findings found_;
   std::vector<Move> moves_;
   std::string problem_;

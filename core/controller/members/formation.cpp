@@ -11,6 +11,8 @@ namespace {
 
 // An empty node forgets its cluster after this time without a leader.
 constexpr uint64_t kForgetClusterMs = 5'000;
+// The members of a cluster dial one that is down at least every 200 ms.
+constexpr uint64_t kListenForMembersMs = 600;
 
 }  // namespace
 
@@ -49,6 +51,8 @@ void Formation::tick(uint64_t now_ms) {
   }
   Bootstrap::Decision decision = bootstrap_.decide(ctx_.identity(), peers_.contacts(), now_ms);
   for (raft::NodeId contact : decision.ask_again) dialer_.redial(contact);
+  if (decision.voters.size() == 1) no_cluster_ = why_not_alone(now_ms);
+  if (!no_cluster_.empty()) return;
   if (!decision.voters.empty()) {
     return options_.restore_cluster ? restore_cluster(decision.voters)
                                     : create_cluster(decision.voters);
@@ -77,6 +81,23 @@ void Formation::tick(uint64_t now_ms) {
     if (!peers_.contacts().contains(provisional_id(address))) silent.push_back(address);
   }
   if (!silent.empty()) no_cluster_ += fmt::format("; no response from {}", fmt::join(silent, ", "));
+}
+
+// A node that founded a cluster alone and has lost its disk knows none of the later members.  Only
+// their calls tell it from a new node.  It remembers a call, because the callers may stop.
+std::string Formation::why_not_alone(uint64_t now_ms) {
+  std::string why;
+  peers_.each([&](const wire::Handshake& caller) {
+    if (caller.cluster == wire::ClusterId{} || caller.empty) return;
+    why = fmt::format(
+        "this node creates no cluster, because '{}' of cluster {} expects a member at its address: "
+        "if it has lost its disk, run 'kvstore-client member rebuild {}' on a member. To replace "
+        "that cluster, stop its nodes and restart this one",
+        caller.name, cluster_id_text(caller.cluster), ctx_.identity().name);
+  });
+  if (!listening_since_ms_) listening_since_ms_ = now_ms;
+  if (!why.empty() || now_ms - *listening_since_ms_ >= kListenForMembersMs) return why;
+  return "listening for the members of an existing cluster before creating one";
 }
 
 // The first log entry is the configuration. It is delivered as if it came from the leader of an

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -33,6 +34,7 @@ class Formation {
   bool bootstraps() const { return bootstrap_.takes_part(); }
 
  private:
+  std::string why_not_alone(uint64_t now_ms);
   bool adopt(const wire::ClusterId& cluster);
   void create_cluster(const std::vector<MemberInfo>& voters);
   void restore_cluster(const std::vector<MemberInfo>& voters);
@@ -47,6 +49,7 @@ class Formation {
   const std::function<void(const Status&)> on_fatal_;  // called if the id cannot be saved
   Bootstrap bootstrap_;
   uint64_t cluster_heard_ms_ = 0;  // when an empty node last had a leader or joined a cluster
+  std::optional<uint64_t> listening_since_ms_;
   std::string no_cluster_;
   bool restores_ = false;  // ClusterOptions::restore_cluster was called
 };

@@ -67,6 +67,8 @@ void ReplicaLink::on_topology(TopologyPtr topology) {
 }
 
 void ReplicaLink::on_frame(raft::NodeId from_node, const wire::ReplicaFrame& frame) {
+  // A deletion relies on this node as soon as it knows, but the replica may be stopped much later.
+  if (topology_->catalog->has_dropped(self_)) return;
   if (frame.to == self_ && keyspace_.node_of(frame.from) == from_node)
     node_->on_message(frame.from, frame.message);
 }

@@ -1,11 +1,8 @@
 #include "runtime/replica/restore_catalog.hpp"
 
-#include <algorithm>
-
 #include <fmt/format.h>
 #include <unistd.h>
 
-#include "base/log.hpp"
 #include "controller/keyspaces/keyspace_settings.hpp"
 #include "controller/keyspaces/placement.hpp"
 #include "wire/cluster_restore.hpp"
@@ -30,8 +27,7 @@ Result<std::string> restored_catalog(const std::vector<std::string>& keyspaces,
     // It inherits no access rules: root of `default` must not gain a keyspace through a restore.
     Keyspace keyspace;
     keyspace.name = arguments.text("name").value_or("");
-    const uint64_t wanted = arguments.number("replicas").value_or(0);
-    const uint64_t replicas = std::min<uint64_t>(wanted, hosts.size());
+    const uint64_t replicas = arguments.number("replicas").value_or(0);
     Status status = KeyspaceSettings(&arguments).apply(&keyspace);
     if (status.ok()) status = arguments.finish();
     if (status.ok()) status = placement.create(keyspace, cluster, replicas, {}, self);
@@ -39,11 +35,6 @@ Result<std::string> restored_catalog(const std::vector<std::string>& keyspaces,
     const std::string file = fmt::format("{}/{}/{}/{}", data_dir, wire::kKeyspaceRestoresName,
                                          keyspace.name, wire::kRestoreFileName);
     if (::access(file.c_str(), R_OK) != 0) return corrupt(file + " is missing or unreadable");
-    if (replicas == wanted) continue;
-    KVS_LOG(kWarn, "restore",
-            "keyspace={0} gets only {1} of its {2} replicas: add nodes, and run 'kvstore-client "
-            "keyspace update {0} --replicas {2}'",
-            keyspace.name, replicas, wanted);
   }
   placement.rebalance();  // otherwise this node would host and lead them all
   return kv::encode_catalog_record({.version = 1, .content = catalog.encode()});
