@@ -55,6 +55,7 @@ type call struct {
 	key            string // set if the write can share a request
 	value          []byte
 	lingers        bool // it outlives Close for a moment
+	acceptsStandby bool // an old result does no harm
 
 	deadline           time.Time
 	hasContextDeadline bool
@@ -68,7 +69,7 @@ type call struct {
 	attempts           int
 	sent               time.Time // when the successful attempt began
 	storeRevision      int64     // of the final response
-	isFromStandby      bool      // likewise
+	role               string    // likewise, from X-Kvstore-Site
 	batchRefusal       string    // its message, if a standby has refused operations
 }
 
@@ -77,6 +78,12 @@ func (c *call) doubt(mayHaveHappened bool) {
 }
 func (c *call) transferTime() time.Duration { return time.Duration(c.size) * (time.Second / mib) }
 func (c *call) isCheap() bool               { return c.size < mib && c.path != loginPath }
+
+// needsPrimary is true for a read that has not asked for old data. A watch only delivers its changes late.
+func (c *call) needsPrimary() bool {
+	isRead := c.path == "/txn" || c.path == "/batch" || c.method == "GET" && c.path != watchPath
+	return isRead && !c.isWrite && !c.acceptsStandby && c.query.Get("consistency") != string(Stale)
+}
 
 func (c *call) unavailable(reason string) error {
 	return errorf("unavailable", "no success within %v: %s", c.timeout.Round(time.Millisecond), reason)
@@ -195,7 +202,9 @@ func (c *Client) write(ctx context.Context, call *call, result any) error {
 		}
 		// With an old revision, the cluster could not tell whether a retry is safe.
 		if c.cluster.isRevisionOld() && c.cluster.lastLatency() < spareTime {
-			if err := c.trySites(ctx, revisionCall().within(call), &struct{}{}); err != nil {
+			lookup := revisionCall().within(call)
+			lookup.acceptsStandby = true // which then refuses the write itself
+			if err := c.trySites(ctx, lookup, &struct{}{}); err != nil {
 				return err
 			}
 		}

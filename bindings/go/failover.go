@@ -209,7 +209,7 @@ func (f *failover) conclude(a *attempt) (isFinal bool, _ error) {
 		return false, nil
 	}
 	f.call.sent, f.call.storeRevision = a.sent, numberIn(a.response.Header, "X-Kvstore-Revision")
-	f.call.isFromStandby = strings.HasPrefix(a.response.Header.Get(siteField), "standby ")
+	f.call.role, _, _ = strings.Cut(a.response.Header.Get(siteField), " ")
 	if f.call.isCheap() {
 		f.cluster.latency.Store(int64(time.Since(a.sent)))
 	}

@@ -5,8 +5,10 @@ package kvstore
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,6 +19,8 @@ const (
 	siteField      = "X-Kvstore-Site"
 	searchTimeout  = 2 * time.Second
 	searchInterval = 5 * time.Second
+	forever        = time.Duration(1<<63 - 1)
+	noPrimary      = "no primary responds, and a standby may have old data: to accept that, use the consistency stale, or name only the standby"
 )
 
 // site is what a response says about its cluster.
@@ -50,15 +54,34 @@ const (
 )
 
 type search struct {
-	started time.Time
-	moves   int64
-	done    chan struct{}
-	found   finding
-	isDone  bool
+	started   time.Time
+	moves     int64
+	done      chan struct{}
+	found     map[string]finding // by server
+	isDemoted bool               // the client's cluster was the last primary
+	isDone    bool
+}
+
+// serversWith requires the lock.
+func (s *search) serversWith(wanted finding) (servers []string) {
+	for server, found := range s.found {
+		if found == wanted {
+			servers = append(servers, server)
+		}
+	}
+	return servers
+}
+
+// result requires the lock.
+func (s *search) result() (result finding) {
+	for _, found := range s.found {
+		result = max(result, found)
+	}
+	return result
 }
 
 type searches struct {
-	sync.Mutex // also for found and isDone
+	sync.Mutex // also for found, isDemoted and isDone
 	latest     *search
 }
 
@@ -71,12 +94,14 @@ func (c *Client) observe(response *http.Response) bool {
 	return isOwn
 }
 
+func (c *call) isFromCopy() bool { return c.role == "standby" || c.role == "separate" }
+
 func (c *Client) trySites(ctx context.Context, call *call, result any) error {
 	for {
 		moves := c.cluster.moves.Load()
-		call.isFromStandby, call.batchRefusal = false, ""
+		call.role, call.batchRefusal = "", ""
 		err := c.tryServers(ctx, call, result)
-		if err == nil && (!call.isFromStandby || call.isWrite && call.batchRefusal == "") || !c.repeats(ctx, call, moves, err) {
+		if err == nil && (!call.isFromCopy() || call.isWrite && call.batchRefusal == "") || !c.repeats(ctx, call, moves, err) {
 			return err
 		}
 		if open, ok := result.(*stream); ok && err == nil {
@@ -87,44 +112,96 @@ func (c *Client) trySites(ctx context.Context, call *call, result any) error {
 	}
 }
 
-// repeats returns true if the client has moved, or if the call has waited for a switch.
+// repeats returns true if the client has moved, or if the call has waited for a primary.
 func (c *Client) repeats(ctx context.Context, call *call, moves int64, err error) bool {
 	refusal, failure := call.batchRefusal, &Error{}
 	if errors.As(err, &failure) && failure.Code == "standby" {
 		refusal = failure.Message
-	} else if !call.isFromStandby && failure.Code != "wrong_cluster" && failure.status != http.StatusUnauthorized {
+	}
+	isAboutSite := refusal != "" || failure.Code == "wrong_cluster" || failure.status == http.StatusUnauthorized
+	if !call.isFromCopy() && !isAboutSite {
 		return false
 	}
-	if c.cluster.moves.Load() == moves && call.isFromStandby && c.config.Cluster == "" {
-		found := c.findPrimary(ctx, call, moves, refusal != "")
-		waits := refusal != "" && (found == foundSwitching || found == foundUnknown && laneOf(ctx) == renewalLane)
-		if waits && c.cluster.moves.Load() == moves {
-			call.failure = call.unavailable(refusal + "; no other site has taken over yet: see 'mirror status'")
-			sleep(ctx, min(time.Until(call.deadline), backoff(call.attempts-1)))
-			return true
+	reason := ""
+	switch {
+	case c.cluster.moves.Load() != moves || c.config.Cluster != "":
+	case !isAboutSite && call.needsPrimary():
+		s, _ := c.findPrimary(ctx, call, moves, [...]time.Duration{forever, 0, 0})
+		if c.cluster.moves.Load() == moves && !c.mayReadStandby(ctx, s, call) {
+			reason = noPrimary
+		}
+	case call.role != "standby":
+	case refusal == "":
+		c.findPrimary(ctx, call, moves, [...]time.Duration{forever, searchInterval, 0})
+	default:
+		_, found := c.findPrimary(ctx, call, moves, [3]time.Duration{})
+		if found == foundSwitching || found == foundUnknown && laneOf(ctx) == renewalLane {
+			reason = refusal + "; no other site has taken over yet: see 'mirror status'"
 		}
 	}
-	return c.cluster.moves.Load() != moves
+	if reason != "" && c.cluster.moves.Load() == moves {
+		call.failure = call.unavailable(reason)
+		sleep(ctx, min(time.Until(call.deadline), backoff(call.attempts-1)))
+	}
+	return reason != "" || c.cluster.moves.Load() != moves
+}
+
+// mayReadStandby returns true if no server of the client can have newer data than its cluster, a standby.
+func (c *Client) mayReadStandby(ctx context.Context, s *search, read *call) bool {
+	c.searches.Lock()
+	unknown := s.serversWith(foundUnknown)
+	c.searches.Unlock()
+	var members []string
+	if len(unknown) > 0 {
+		members = c.memberAddresses(ctx, read)
+	}
+	c.searches.Lock()
+	defer c.searches.Unlock()
+	for _, server := range unknown {
+		if _, address, _ := strings.Cut(server, "//"); slices.Contains(members, address) {
+			s.found[server] = foundOnlyOwn
+		}
+	}
+	return len(s.serversWith(foundUnknown)) == 0 && (s.result() == foundOnlyOwn || s.isDemoted)
+}
+
+// memberAddresses returns nothing after a failure.
+func (c *Client) memberAddresses(ctx context.Context, parent *call) (addresses []string) {
+	var status struct {
+		Members []struct {
+			Addresses map[string]string `json:"api_addresses"`
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	if c.tryServers(ctx, get("/cluster/status", nil).within(parent), &status) != nil {
+		return nil
+	}
+	for _, member := range status.Members {
+		addresses = slices.AppendSeq(addresses, maps.Values(member.Addresses))
+	}
+	return addresses
 }
 
 // findPrimary asks all servers for their cluster. Calls share a search that began after their requests.
-func (c *Client) findPrimary(ctx context.Context, call *call, moves int64, isRefused bool) finding {
+// An earlier search is good for the time in validities, by its result.
+func (c *Client) findPrimary(ctx context.Context, call *call, moves int64, validities [3]time.Duration) (*search, finding) {
 	ctx, cancel := context.WithTimeout(ctx, time.Until(call.deadline)/2)
 	defer cancel()
 	c.searches.Lock()
 	defer c.searches.Unlock()
 	for {
 		s := c.searches.latest
-		if s != nil && s.moves == moves && s.isDone {
-			age := call.sent.Sub(s.started)
-			if age <= 0 || !isRefused && (s.found == foundOnlyOwn || s.found == foundUnknown && age < searchInterval) {
-				return s.found
-			}
+		if s != nil && s.moves == moves && s.isDone && call.sent.Sub(s.started) <= validities[s.result()] {
+			return s, s.result()
 		}
 		if s == nil || s.moves != moves || s.isDone {
-			s = &search{started: time.Now(), moves: moves, done: make(chan struct{})}
+			s = &search{started: time.Now(), moves: moves, done: make(chan struct{}), found: map[string]finding{}}
+			for _, server := range c.order(ctx, false) {
+				s.found[server] = foundUnknown
+			}
 			c.searches.latest = s
-			go c.runSearch(s)
+			go c.runSearch(s, s.serversWith(foundUnknown))
 		}
 		c.searches.Unlock()
 		select {
@@ -132,40 +209,46 @@ func (c *Client) findPrimary(ctx context.Context, call *call, moves int64, isRef
 		case <-ctx.Done():
 		}
 		if c.searches.Lock(); ctx.Err() != nil || c.cluster.moves.Load() != moves {
-			return max(s.found, foundUnknown)
+			return s, s.result()
 		}
 	}
 }
 
-func (c *Client) runSearch(s *search) {
+func (c *Client) runSearch(s *search, servers []string) {
 	defer close(s.done)
 	ctx, cancel := context.WithTimeout(c.lingering, searchTimeout)
 	defer cancel()
-	servers := c.order(ctx, false)
-	findings := make(chan finding, len(servers))
+	finished := make(chan struct{}, len(servers))
 	for _, server := range servers {
-		go func() { findings <- c.askForSite(ctx, server) }()
+		go func() {
+			c.askForSite(ctx, server, s)
+			finished <- struct{}{}
+		}()
 	}
-	for left := len(servers) - 1; !s.isDone; left-- {
-		found := <-findings
-		c.searches.Lock()
-		s.found, s.isDone = max(s.found, found), left == 0 || c.cluster.moves.Load() != s.moves
-		c.searches.Unlock()
+	for left := len(servers); left > 0 && c.cluster.moves.Load() == s.moves; left-- {
+		<-finished
 	}
+	c.searches.Lock()
+	defer c.searches.Unlock()
+	s.isDone = true
 }
 
-func (c *Client) askForSite(ctx context.Context, server string) finding {
+func (c *Client) askForSite(ctx context.Context, server string, s *search) {
 	id, _ := c.cluster.known()
 	response, err := c.health(ctx, server, http.Header{"X-Kvstore-Cluster": {id}})
 	if err != nil {
-		return foundUnknown
+		return
 	}
 	defer response.Body.Close()
-	switch s := siteOf(response.Header); {
-	case s.cluster != "" && c.observe(response):
-		return foundOnlyOwn
-	case s.role == "standby" && (s.primaries[0] == id || s.primaries[0] == s.cluster):
-		return foundSwitching
+	its := siteOf(response.Header)
+	isOwn := its.cluster != "" && c.observe(response)
+	c.searches.Lock()
+	defer c.searches.Unlock()
+	switch {
+	case isOwn:
+		s.found[server] = foundOnlyOwn
+		s.isDemoted = s.isDemoted || its.role == "standby" && its.primaries[0] == id
+	case its.role == "standby" && (its.primaries[0] == id || its.primaries[0] == its.cluster):
+		s.found[server] = foundSwitching
 	}
-	return foundUnknown
 }

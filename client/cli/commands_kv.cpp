@@ -230,7 +230,9 @@ int run_list(const Options& options, client::Client& client, Io& io) {
   Progress progress(io, "list");
   progress.set_total(0, "keys");
   uint64_t count = 0;
-  const auto result = client.list(options.list, [&](const client::Item& item) {
+  client::ListOptions list = options.list;
+  list.with_large_values = json;  // the table shows only their size
+  const auto result = client.list(list, [&](const client::Item& item) {
     // No progress line is needed if keys are printed as they arrive.
     if (json || !keys_only) progress.update(++count);
     if (json) {
@@ -328,7 +330,6 @@ void add_get_command(CLI::App& app, Options& options) {
     require(options.all || get.count("KEY") != 0, "KEY is required");
     if (options.all) options.handler = run_list;
     options.list.read = options.read;
-    options.list.limit = 0;
     check_read_options(options.read);
     require(!options.raw || (options.format != Format::kJson && options.output.empty()),
             "--raw cannot be combined with --format json or --output");
@@ -341,8 +342,7 @@ void add_list_command(CLI::App& app, Options& options) {
   CLI::Option* limit =
       add_number(list, "--limit", options.list.limit, "Maximum number of keys; 0: no limit")
           ->capture_default_str();
-  list.add_flag("--all", options.all,
-                "Stream all keys at a single revision, with their full values")
+  list.add_flag("--all", options.all, "Stream one line for each key, with its full value")
       ->excludes(limit);
   list.add_flag("--reverse", options.list.reverse, "List in descending order");
   list.add_flag("--keys-only", options.list.keys_only, "Omit the values");
@@ -351,7 +351,6 @@ void add_list_command(CLI::App& app, Options& options) {
   list.callback([&options] {
     check_read_options(options.read);
     options.list.read = options.read;
-    if (options.all) options.list.limit = 0;
   });
 }
 

@@ -71,8 +71,23 @@ int run_lease_keepalive(const Options& options, client::Client& client, Io& io) 
   }
 }
 
+client::Result<client::Lease> get_whole_lease(client::Client& client, uint64_t id) {
+  auto lease = client.get_lease(id);
+  while (lease && lease->more_keys && !lease->keys.empty()) {
+    auto next = client.get_lease(id, lease->keys.back());
+    if (!next) return next;
+    if (!next->keys.empty() && next->keys.back() <= lease->keys.back()) {
+      return client::Error{client::ErrorKind::kMalformedResponse, "malformed_response",
+                           "the list of the lease's keys does not advance"};
+    }
+    lease->keys.insert(lease->keys.end(), next->keys.begin(), next->keys.end());
+    lease->more_keys = next->more_keys;
+  }
+  return lease;
+}
+
 int run_lease_get(const Options& options, client::Client& client, Io& io) {
-  const auto lease = client.get_lease(options.lease_id);
+  const auto lease = get_whole_lease(client, options.lease_id);
   if (!lease) return fail(options, io, lease.error());
   if (options.format == Format::kJson) {
     Json document = to_document(*lease);
@@ -90,7 +105,6 @@ int run_lease_get(const Options& options, client::Client& client, Io& io) {
          << lease_time(lease->remaining, io) << '\n';
   for (const std::string& key : lease->keys)
     io.out << "  " << escape(key, io.out_is_terminal) << '\n';
-  if (lease->more_keys) io.err << "there are more keys\n";
   return kExitDone;
 }
 

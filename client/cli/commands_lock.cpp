@@ -254,7 +254,6 @@ int run_lock(const Options& options, client::Client&, Io& io) {
   EventLoop loop;
   client::AsyncOptions pool;
   pool.client = options.client_options();
-  pool.client.all_rules = true;
   pool.threads = 2;  // one waits for the lock and watches it, the other renews the lease
   auto client = client::AsyncClient::create(pool);
   if (!client) return fail(options, io, client.error());
@@ -267,8 +266,7 @@ int show_leader(const Options& options, client::Client& client, Io& io) {
   for (bool is_first = true;; is_first = false) {
     auto state = client.lock_holder(options.key);
     // A later read outlasts what its watch would.
-    const Time until = Clock::now() + client::WatchOptions().reconnect_timeout;
-    while (!state && !is_first && Clock::now() < until &&
+    while (!state && !is_first &&
            (is_temporary_failure(state.error()) || is_foreign(state.error()))) {
       std::this_thread::sleep_for(kRetryPause);
       state = client.lock_holder(options.key);
@@ -279,7 +277,7 @@ int show_leader(const Options& options, client::Client& client, Io& io) {
     if (!options.listens || !io.out) break;
     client::WatchOptions queue;
     queue.prefix = options.key + "/";
-    queue.fails_over_early = true;
+    queue.with_large_values = false;
     queue.from_revision = state->info.revision + 1;
     const auto end = client.watch(queue, [](const client::Change&) { return false; });
     if (!end && end.error().code != "compacted") return fail(options, io, end.error());

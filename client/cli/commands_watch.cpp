@@ -102,6 +102,8 @@ int run_for_change(const Options& options, const client::Change& change, client:
 int run_watch(const Options& options, client::Client& client, Io& io) {
   client::WatchOptions watch = options.watch;
   watch.key = options.key;
+  // A table shows only their size, and a command gets them through a file.
+  watch.with_large_values = options.format == Format::kJson;
   uint64_t count = 0;
   int code = kExitDone;
   const auto ended = client.watch(watch, [&](const client::Change& change) {
@@ -118,11 +120,12 @@ int run_watch(const Options& options, client::Client& client, Io& io) {
 }
 
 int run_history(const Options& options, client::Client& client, Io& io) {
-  const auto result =
-      client.history(options.range(), options.history, [&](const client::Change& change) {
-        print_change(options, change, io);
-        return io.out.good();
-      });
+  client::HistoryOptions history = options.history;
+  history.with_large_values = options.format == Format::kJson;
+  const auto result = client.history(options.range(), history, [&](const client::Change& change) {
+    print_change(options, change, io);
+    return io.out.good();
+  });
   if (!result) return fail(options, io, result.error());
   if (!io.out.flush()) return kExitDone;  // run() reports it
   if (result->count == 0) {

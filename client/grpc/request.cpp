@@ -89,7 +89,12 @@ std::string parse_target(const HttpRequest& request, Document* fields) {
   const std::string_view path = take_until('?', &query).substr(std::string_view("/api/v1").size());
   while (!query.empty()) {
     const std::string_view name = take_until('=', &query);
-    add_parameter(name, take_until('&', &query), fields);
+    const std::string_view value = take_until('&', &query);
+    if (name == "after" && path != "/leases") {  // a key
+      (*fields)["after_base64"] = sdk::base64_encode(percent_decode(value));
+    } else {
+      add_parameter(name, value, fields);
+    }
   }
   if (fields->contains("origin"))
     throw std::invalid_argument("a gRPC watch has no times and users: use --protocol http");

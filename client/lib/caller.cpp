@@ -70,7 +70,6 @@ Caller::Caller(std::vector<Endpoint> servers, SharedState shared, const ClientOp
       timeout_(options.timeout),
       repeat_unknown_writes_(options.repeat_unknown_writes),
       waits_for_server_(options.wait_for_server),
-      has_all_rules_(options.all_rules),
       is_http_(options.transport == nullptr) {}
 
 void Caller::inherit(const Caller& other) {
@@ -105,21 +104,22 @@ Result<Response> Caller::run(const Call& call) {
       std::min(now + timeout_ + milliseconds(body_bytes(call) * 1000 / kBytesPerSecond),
                limits_.deadline.value_or(Deadline::max()));
   // With an old revision, the cluster could not tell whether a retry is safe.
-  if (has_all_rules_ && call.has_request_id() && call.request_id.revision == 0 &&
-      is_revision_old() && now + 6 * latency() < deadline) {
-    if (auto read = run_until(revision_call(), deadline); !read) return read;
+  if (call.has_request_id() && call.request_id.revision == 0 && is_revision_old() &&
+      now + 6 * latency() < deadline) {
+    Call lookup = revision_call();
+    lookup.accepts_standby = true;  // which then refuses the write itself
+    if (auto read = run_until(lookup, deadline); !read) return read;
   }
   return run_until(call, deadline);
 }
 
 void Caller::plan(const Call& call, Progress& progress) {
   const bool has_succeeded = shared_.cluster->has_succeeded();
-  const bool is_cheap = (call.is_cheap || call.has_request_id()) &&
-                        body_bytes(call) <= (has_all_rules_ ? kLargeBytes : kSmallBytes);
+  const bool is_cheap = (call.is_cheap || call.has_request_id()) && body_bytes(call) <= kLargeBytes;
   const auto servers = static_cast<int64_t>(connections_.size());
   const Clock::duration time = std::max(progress.deadline, Clock::now()) - Clock::now();
   progress.is_persistent = (is_persistent_ || call.is_urgent) && has_succeeded;
-  progress.spares_time = is_cheap && (has_all_rules_ || has_succeeded);
+  progress.spares_time = is_cheap;
   progress.overlaps = is_cheap && is_http_;
   progress.share = progress.patience = time / 3;
   if (call.has_request_id() && is_revision_old()) {
@@ -128,9 +128,8 @@ void Caller::plan(const Call& call, Progress& progress) {
   } else if (body_bytes(call) <= kSmallBytes) {
     progress.patience = std::min(progress.share, std::max(kPatienceMin, 3 * latency()));
   }
-  progress.seeks_leader = has_all_rules_ && progress.overlaps && call.has_request_id() &&
-                          searched_term_ != term_ && servers > 1 &&
-                          latency() * servers < progress.share;
+  progress.seeks_leader = progress.overlaps && call.has_request_id() && searched_term_ != term_ &&
+                          servers > 1 && latency() * servers < progress.share;
   if (progress.seeks_leader) searched_term_ = term_;
 }
 
@@ -212,7 +211,7 @@ Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
     const bool tries_again =
         has_moved(progress) || progress.slow_connects > slow_connects ||
         (is_refused ? progress.is_persistent || (has_succeeded && attempt_count_ == 1)
-                    : has_all_rules_ && has_succeeded);
+                    : has_succeeded);
     const auto error = end_of_round(progress);
     if (error && !tries_again) return *error;
     const bool has_time = wait_for_next_round(call, progress);
@@ -288,8 +287,9 @@ Caller::Step Caller::attempt(const Call& call, Progress& progress) {
   const Deadline connected_by = now + time_to_connect(call, progress);
   HttpRequest request = call.request;
   // Questions about the cluster itself, such as its status, stay where they were asked.
-  request.prefers_primary = !call.is_write && !call.is_urgent && !progress.accepts_standby &&
-                            (call.is_cheap || call.reads_keys || request.target == kLoginPath);
+  request.prefers_primary =
+      !progress.accepts_standby && (call.reads_data() || request.target == kLoginPath);
+  request.needs_primary = !progress.accepts_standby && call.needs_primary();
   request.cancel = limits_.cancel ? &limits_.cancel->state() : nullptr;
   if (auto error = connection.connect(connected_by, request.cancel)) {
     // Poco rounds its timeouts down.
@@ -389,6 +389,15 @@ bool Caller::wait_for_next_round(const Call& call, Progress& progress) {
 }
 
 Error Caller::timeout_error(const Call& call, const Progress& progress) const {
+  if (progress.lacks_primary) {
+    return {ErrorKind::kUnreachable, "unreachable",
+            "no primary has responded within " + std::to_string(timeout_.count()) +
+                " ms, and a standby may have old data: to accept that, use the consistency stale, "
+                "or name only the standby; " +
+                join(progress.notes)};
+  }
+  // At the first call, another program on the port is a wrong setting rather than an outage.
+  if (progress.foreign && !shared_.cluster->has_succeeded()) return *progress.foreign;
   if (progress.last_error) {
     Error error = *progress.last_error;
     if (error.kind != ErrorKind::kUnauthenticated) error.kind = ErrorKind::kNoLeader;

@@ -19,11 +19,13 @@ namespace kvstore::client {
 struct Call {
   HttpRequest request;
   bool is_write = false;
-  bool reads_keys = false;  // ClientOptions::read_from applies
-  bool is_urgent = false;   // backs off only if a server is overloaded
-  bool is_cheap = false;    // a late attempt may continue beside the next one
-  bool may_repeat = false;  // a write that does no harm if it takes effect twice
-  RequestId request_id;     // if set, the write takes effect only once across retries
+  bool reads_keys = false;       // ClientOptions::read_from applies
+  bool reads_copy = false;       // of other data that a mirror copies, such as users
+  bool accepts_standby = false;  // an old result does no harm
+  bool is_urgent = false;        // backs off only if a server is overloaded
+  bool is_cheap = false;         // a late attempt may continue beside the next one
+  bool may_repeat = false;       // a write that does no harm if it takes effect twice
+  RequestId request_id;          // if set, the write takes effect only once across retries
   // For a write with an id: returns true if a successful response is partial and should be retried.
   // If the retries fail, the partial response is returned.
   std::function<bool(const HttpResponse&)> is_incomplete;
@@ -31,6 +33,13 @@ struct Call {
   int accepted_status = 0;           // a non-2xx status to treat as success (503 for health)
 
   bool has_request_id() const { return !request_id.id.empty(); }
+  bool reads_data() const {
+    return !is_write && !is_urgent && (is_cheap || reads_keys || reads_copy);
+  }
+  bool needs_primary() const {
+    return reads_data() && !accepts_standby &&
+           request.target.find("consistency=stale") == std::string::npos;
+  }
 };
 
 struct Response {
@@ -55,8 +64,13 @@ class Caller {
 
   // The result of a search that finds no new primary.  Later values take precedence.
   enum class Sites { kOnlyOwn, kUnknown, kSwitching };
+  struct Search {
+    Sites sites = Sites::kOnlyOwn;
+    std::vector<std::string> unknown;  // the addresses of silent servers, and of unrelated ones
+    bool is_demoted = false;           // the client's cluster was the last primary
+  };
   // Asks all servers for their cluster, which moves the client if one is its primary.
-  Sites find_primary(Deadline deadline);
+  Search find_primary(Deadline deadline);
 
   // Makes all calls wait out the refusals of a proxy, as urgent ones do.
   void set_persistent(bool is_persistent) { is_persistent_ = is_persistent; }
@@ -91,7 +105,8 @@ class Caller {
   Step handle_lost_response(const Call& call, const Exchange& exchange, Progress& progress);
   Step handle_error_response(const Call& call, const HttpResponse& response, Progress& progress);
   Step handle_too_old(Error error, Progress& progress) const;
-  Step handle_standby(Progress& progress);
+  Step handle_standby(const Call& call, Progress& progress);
+  bool may_read_standby(Search search, const Progress& progress);
   bool has_moved(Progress& progress) const;
   bool follows_switch(const Call& call, const HttpResponse& response, const Error& error,
                       Progress& progress);
@@ -111,7 +126,7 @@ class Caller {
   std::chrono::milliseconds timeout_;
   bool repeat_unknown_writes_;
   bool waits_for_server_;
-  bool has_all_rules_, is_http_;
+  bool is_http_;
   bool is_persistent_ = false, was_repeated_ = false;
   CallLimits limits_;
   uint64_t newest_revision_ = 1;  // highest seen in any response; an empty store counts as 1

@@ -35,8 +35,10 @@ struct Caller::Progress {
   int64_t slow_connects = 0;
   size_t token_changes = 0;
   uint64_t moves = 0;            // the latest ClusterPin::moves() that this call has acted on
-  bool accepts_standby = false;  // its search has found no primary
+  bool accepts_standby = false;  // its search has found no primary, and it needs none
+  bool lacks_primary = false;    // it has dropped the response of a standby
   std::optional<Error> refusal;  // of a proxy or another program, in this round
+  std::optional<Error> foreign;  // the last success that was not kvstore's
 
   bool overlaps = false;  // a late attempt continues beside the next one
   Clock::duration share{}, patience{};

@@ -80,7 +80,8 @@ Caller::Step Caller::handle_foreign_success(const Call& call, const Exchange& ex
   progress.refusal =
       Error{call.is_write ? ErrorKind::kUnknownOutcome : ErrorKind::kMalformedResponse,
             "malformed_response", url + ": " + exchange.message};
-  if (has_all_rules_) progress.any_connected = true;
+  progress.foreign = progress.refusal;
+  progress.any_connected = true;
   if (call.is_write) progress.unknown = progress.refusal;
   if (!call.is_write || retries_unknown(call)) return Step::kNextServer;
   progress.result = *progress.refusal;
@@ -101,7 +102,7 @@ Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progr
     case ExchangeEnd::kMoved:
       return Step::kSameServer;
     case ExchangeEnd::kStandby:
-      return handle_standby(progress);
+      return handle_standby(call, progress);
     case ExchangeEnd::kSinkStopped:
       return finish(Error{ErrorKind::kCancelled, "cancelled", "stopped by the caller"});
     case ExchangeEnd::kSourceFailed:

@@ -12,22 +12,45 @@ namespace {
 constexpr std::chrono::seconds kSearchTimeout{2}, kSearchInterval{5};
 constexpr std::chrono::milliseconds kSearchCancelInterval{10};
 
-Caller::Sites ask_for_site(std::unique_ptr<Connection> connection, Deadline deadline,
-                           CancelState* cancel) {
-  using enum Caller::Sites;
-  if (connection->connect(deadline, cancel).has_value()) return kUnknown;
+Exchange ask_server(std::unique_ptr<Connection> connection, const char* target, Deadline deadline,
+                    CancelState* cancel) {
+  if (connection->connect(deadline, cancel).has_value()) return {};
   HttpRequest request;
   request.method = "GET";
-  request.target = "/api/v1/health";
+  request.target = target;
   request.cancel = cancel;
-  const Exchange exchange = connection->exchange(request, deadline);
-  if (exchange.end == ExchangeEnd::kOtherSite) return kSwitching;
-  return exchange.response.header(kClusterField).empty() ? kUnknown : kOnlyOwn;
+  return connection->exchange(request, deadline);
+}
+
+void add_site(const Exchange& health, const Endpoint& server, Caller::Search* search) {
+  using enum Caller::Sites;
+  const Site site(health.response.header(kClusterField), health.response.header(kSiteField));
+  if (health.end == ExchangeEnd::kOtherSite) {
+    search->sites = kSwitching;
+  } else if (site.cluster.empty()) {
+    search->sites = std::max(search->sites, kUnknown);
+    search->unknown.push_back(server.authority());
+  } else if (site.role == "standby" && site.ids.empty()) {
+    search->is_demoted = true;
+  }
+}
+
+void erase_members(const Exchange& status, std::vector<std::string>* addresses) {
+  const auto document = parse_object(status.response.body);
+  const Json* members = document ? find_array(*document, "members") : nullptr;
+  if (members == nullptr) return;
+  for (const Json& member : *members) {
+    const Json* apis = find_object(member, "api_addresses");
+    if (apis == nullptr) continue;
+    for (const Json& address : *apis) {
+      if (address.is_string()) std::erase(*addresses, address.get<std::string>());
+    }
+  }
 }
 
 }  // namespace
 
-Caller::Sites Caller::find_primary(Deadline deadline) {
+Caller::Search Caller::find_primary(Deadline deadline) {
   ClusterPin& pin = *shared_.cluster;
   const uint64_t moves = pin.moves();
   const Deadline now = Clock::now();
@@ -35,24 +58,24 @@ Caller::Sites Caller::find_primary(Deadline deadline) {
   SharedState anonymous = shared_;
   anonymous.credentials = nullptr;
   CancelState stop;
-  std::vector<std::future<Sites>> responses(connections_.size());
+  std::vector<std::future<Exchange>> responses(connections_.size());
   for (size_t i = 0; i < responses.size(); ++i) {
-    responses[i] =
-        std::async(std::launch::async, ask_for_site,
-                   transport_.create(connections_[i].endpoint(), anonymous), deadline, &stop);
+    responses[i] = std::async(std::launch::async, ask_server,
+                              transport_.create(connections_[i].endpoint(), anonymous),
+                              "/api/v1/health", deadline, &stop);
   }
-  Sites found = Sites::kOnlyOwn;
-  for (std::future<Sites>& response : responses) {
-    while (response.wait_for(kSearchCancelInterval) != std::future_status::ready) {
+  Search found;
+  for (size_t i = 0; i < responses.size(); ++i) {
+    while (responses[i].wait_for(kSearchCancelInterval) != std::future_status::ready) {
       if (pin.moves() != moves || is_cancelled()) stop.cancel();
     }
-    found = std::max(found, response.get());
+    add_site(responses[i].get(), connections_[i].endpoint(), &found);
   }
-  if (pin.moves() != moves || found == Sites::kSwitching) {
+  if (pin.moves() != moves || found.sites == Sites::kSwitching) {
     pin.set_next_search({});
   } else {
-    pin.set_next_search(found == Sites::kOnlyOwn ? Deadline::max()
-                                                 : Clock::now() + kSearchInterval);
+    pin.set_next_search(found.sites == Sites::kOnlyOwn ? Deadline::max()
+                                                       : Clock::now() + kSearchInterval);
   }
   return found;
 }
@@ -63,15 +86,36 @@ bool Caller::has_moved(Progress& progress) const {
   if (std::exchange(progress.moves, moves) == moves) return false;
   progress.token_changes = 0;  // a session belongs to one cluster
   progress.any_connected = true;
+  progress.lacks_primary = false;
   return true;
 }
 
-Caller::Step Caller::handle_standby(Progress& progress) {
-  if (!has_moved(progress)) {
-    find_primary(progress.deadline);
-    progress.accepts_standby = !has_moved(progress);
+// Returns true if no server of the client can have newer data than the current one, a standby.
+bool Caller::may_read_standby(Search search, const Progress& progress) {
+  if (!search.unknown.empty()) {  // they may be its own members
+    CancelState* const cancel = limits_.cancel ? &limits_.cancel->state() : nullptr;
+    erase_members(
+        ask_server(transport_.create(connections_[current_].endpoint(), shared_),
+                   "/api/v1/cluster/status",
+                   std::min<Deadline>(progress.deadline, Clock::now() + kSearchTimeout), cancel),
+        &search.unknown);
   }
-  return Step::kSameServer;
+  if (!search.unknown.empty() || progress.moves != shared_.cluster->moves()) return false;
+  if (search.sites == Sites::kSwitching) return search.is_demoted;
+  shared_.cluster->set_next_search(Deadline::max());
+  return true;
+}
+
+Caller::Step Caller::handle_standby(const Call& call, Progress& progress) {
+  if (has_moved(progress)) return Step::kSameServer;
+  Search search = find_primary(progress.deadline);
+  if (has_moved(progress)) return Step::kSameServer;
+  progress.accepts_standby = !call.needs_primary() || may_read_standby(std::move(search), progress);
+  progress.lacks_primary = !progress.accepts_standby;
+  if (progress.accepts_standby) return Step::kSameServer;
+  progress.any_connected = true;
+  progress.note(connections_[current_].endpoint().url(), "is a standby");
+  return Step::kNextServer;
 }
 
 // Returns true if the call should continue after this error, because of a switch.
@@ -82,7 +126,7 @@ bool Caller::follows_switch(const Call& call, const HttpResponse& response, cons
   if (!shared_.cluster->follows() || (!is_refused && response.status != 401)) return false;
   if (has_moved(progress)) return true;
   if (Site("", response.header(kSiteField)).role != "standby") return false;
-  const Sites found = find_primary(progress.deadline);
+  const Sites found = find_primary(progress.deadline).sites;
   const bool is_renewal = call.is_urgent && !call.is_write && progress.is_persistent;
   return has_moved(progress) ||
          (is_refused && found >= (is_renewal ? Sites::kUnknown : Sites::kSwitching));

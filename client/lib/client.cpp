@@ -56,10 +56,8 @@ std::string read_range_query(const KeyRange& range) {
   return range.kind == KeyRange::Kind::kAll ? "" : "&" + range_query(range);
 }
 
-std::string history_query(const KeyRange& range, const HistoryOptions& options) {
-  ReadOptions read;
-  read.consistency = options.consistency;
-  read.revision = options.revision;
+std::string history_query(const KeyRange& range, const HistoryOptions& options,
+                          const ReadOptions& read) {
   std::string query = read_query(read);
   query += range.kind == KeyRange::Kind::kKey ? "&key=" + percent_encode(range.key)
                                               : read_range_query(range);
@@ -219,7 +217,7 @@ Result<ListResult> Client::count(const KeyRange& range, const ReadOptions& read)
 }
 
 Result<bool> Client::fetch_value(Item* item, uint64_t revision) {
-  if (!impl_->has_all_rules() || !item->value_omitted) return false;
+  if (!item->value_omitted) return false;
   const auto got =
       get(item->key, pinned_at(revision), [&](uint64_t offset, std::string_view bytes) {
         item->value.replace(offset, std::string::npos, bytes);
@@ -239,9 +237,10 @@ Result<ListResult> Client::list(const ListOptions& given, const ItemSink& sink) 
     auto page = read_page(list_query(options, std::min(left, kPageItems)), cursor);
     if (!page) return page.error();
     result.info = page->info;
-    if (impl_->has_all_rules()) options.read = pinned_at(page->info.revision);
+    options.read = pinned_at(page->info.revision);
     for (Item& item : page->items) {
-      const auto fetched = options.keys_only ? false : fetch_value(&item, page->info.revision);
+      const bool has_value = options.with_large_values && !options.keys_only;
+      const auto fetched = has_value ? fetch_value(&item, page->info.revision) : false;
       if (!fetched) return fetched.error();
       if (!sink(item)) return Error{ErrorKind::kCancelled, "cancelled", "stopped by the caller"};
       ++result.count;
@@ -261,8 +260,11 @@ Result<HistoryResult> Client::history(const KeyRange& range, const HistoryOption
   HistoryResult result;
   uint64_t replaced = 0;
   std::string cursor;
+  ReadOptions read;
+  read.consistency = options.consistency;
+  read.revision = options.revision;
   do {
-    std::string query = history_query(range, options);
+    std::string query = history_query(range, options, read);
     query += "&limit=" + std::to_string(std::min(limit - result.count, kPageItems));
     if (!cursor.empty()) query += "&cursor=" + percent_encode(cursor);
     auto response = impl_->run(key_read_call(kApi + "/history", std::move(query)));
@@ -271,6 +273,7 @@ Result<HistoryResult> Client::history(const KeyRange& range, const HistoryOption
     if (!page) return malformed(*response, "history");
     if (!cursor.empty() && page->cursor == cursor) return malformed(*response, kStuckCursor);
     if (cursor.empty()) result.info = response->info;
+    read = pinned_at(result.info.revision);
     result.oldest_revision = page->oldest_revision;
     for (Change& change : page->changes) {
       // The version that a compaction kept is readable only at a later revision.
@@ -278,7 +281,8 @@ Result<HistoryResult> Client::history(const KeyRange& range, const HistoryOption
       if (revision < page->oldest_revision)
         revision = replaced != 0 ? replaced - 1 : result.info.revision;
       replaced = change.revision;
-      const bool has_value = change.kind == ChangeKind::kPut && !options.keys_only;
+      const bool has_value =
+          change.kind == ChangeKind::kPut && options.with_large_values && !options.keys_only;
       const auto fetched = has_value ? fetch_value(&change.item, revision) : false;
       if (!fetched) return fetched.error();
       ++result.count;
@@ -306,21 +310,24 @@ Result<WatchEnd> Client::watch(const WatchOptions& given, const ChangeSink& sink
     return invalid_argument(
         "the watch options reconnect_timeout and idle_timeout must be at least 1 ms");
   }
-  if (!impl_->has_all_rules()) return impl_->watch(options, sink);
   Client reader(impl_->for_background());
   const CallLimits limits{{}, impl_->limits().cancel};
   reader.limit_calls(limits);
+  const auto read_patiently = [&](auto read) {
+    if (!options.reconnects || !impl_->has_succeeded()) return read();
+    return outlast({deadline_after(options.reconnect_timeout), limits.cancel}, read);
+  };
   if (options.from_revision == 0) {  // a server that lags would deliver old changes
-    const auto read = [&] { return reader.impl_->caller().read_revision(); };
-    const auto revision = impl_->has_succeeded() ? outlast(limits, read) : read();
+    const auto revision = read_patiently([&] { return reader.impl_->caller().read_revision(); });
     if (!revision) return revision.error();
     options.from_revision = *revision + 1;
   }
   Result<bool> fetched = false;
   auto end = impl_->watch(options, [&](const Change& change) {
-    if (change.kind != ChangeKind::kPut || !change.item.value_omitted) return sink(change);
+    if (change.kind != ChangeKind::kPut || !change.item.value_omitted || !options.with_large_values)
+      return sink(change);
     Change whole = change;
-    fetched = outlast(limits, [&] { return reader.fetch_value(&whole.item, change.revision); });
+    fetched = read_patiently([&] { return reader.fetch_value(&whole.item, change.revision); });
     return fetched.ok() && sink(whole);
   });
   if (!fetched) return fetched.error();

@@ -34,6 +34,7 @@ Result<std::string> Client::namespaces_json(const std::string& method, const std
 Result<std::string> Client::request_json(const std::string& method, const std::string& target,
                                          std::string_view document) {
   Call call = method == "GET" ? read_call(target) : write_call(method, target);
+  call.reads_copy = target.starts_with(kApi + "/auth") || target.starts_with(kApi + "/namespaces");
   // POST creates sessions and service keys.
   const Json fields = sdk::parse_json<Json>(document);
   call.request.has_secret = method == "POST" || !get_string(fields, "password").empty() ||

@@ -109,7 +109,7 @@ class Client::Impl {
   // Returns a client for a thread of the library, with the same session and limits.
   std::unique_ptr<Impl> for_background() const {
     ClientOptions options = options_;
-    options.all_rules = options.request_ids = true;
+    options.request_ids = true;
     auto other = std::make_unique<Impl>(servers_, shared_, options);
     other->set_limits(limits_);
     other->caller_.inherit(caller_);
@@ -117,7 +117,6 @@ class Client::Impl {
     return other;
   }
 
-  bool has_all_rules() const { return options_.all_rules; }
   bool has_succeeded() const { return shared_.cluster->has_succeeded(); }
 
   void set_limits(CallLimits limits) {

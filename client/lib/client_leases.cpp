@@ -27,9 +27,8 @@ Result<RevokeResult> revoke_result(const Result<Response>& response) {
 Result<Lease> Client::grant_lease(std::chrono::milliseconds ttl, uint64_t id) {
   Json document = {{"ttl", std::to_string(ttl.count()) + "ms"}};
   if (id != 0) document["id"] = id;
-  auto response = impl_->run_json(
-      lease_call(write_call("POST", kApi + "/leases"), impl_->has_all_rules() && id == 0),
-      document);
+  auto response =
+      impl_->run_json(lease_call(write_call("POST", kApi + "/leases"), id == 0), document);
   return parse_response(response, parse_lease, "lease");
 }
 
@@ -38,8 +37,9 @@ Result<Lease> Client::keep_alive(uint64_t id) {
   return parse_response(response, parse_lease, "lease");
 }
 
-Result<Lease> Client::get_lease(uint64_t id) {
-  Call call = read_call(lease_target(id));
+Result<Lease> Client::get_lease(uint64_t id, std::string_view after_key) {
+  Call call = read_call(lease_target(id) +
+                        (after_key.empty() ? "" : "?after=" + percent_encode(after_key)));
   call.is_cheap = true;
   return parse_response(impl_->run(call), parse_lease, "lease");
 }
@@ -61,7 +61,9 @@ Result<LeaseList> Client::list_leases() {
   LeaseList list;
   while (true) {
     const uint64_t after = list.leases.empty() ? 0 : list.leases.back().id;
-    auto response = impl_->run(read_call(kApi + "/leases?after=" + std::to_string(after)));
+    Call call = read_call(kApi + "/leases?after=" + std::to_string(after));
+    call.reads_copy = true;
+    auto response = impl_->run(call);
     if (!response) return response.error();
     auto page = parse_leases(response->http.body);
     if (!page) return malformed(*response, "list of leases");

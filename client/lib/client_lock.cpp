@@ -52,7 +52,7 @@ Result<bool> await_turn(Client& client, const std::string& name, LockContender* 
   if (on_wait) on_wait(before);
   WatchOptions watch;
   watch.key = before.key;
-  watch.fails_over_early = true;
+  watch.with_large_values = false;
   watch.from_revision = listed->info.revision + 1;
   const auto end = client.watch(watch, [](const Change&) { return false; });
   if (!end && end.error().code != "compacted") return end.error();

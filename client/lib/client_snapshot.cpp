@@ -20,6 +20,7 @@ constexpr std::string_view kEndPrefix("\x02\x10\0\0\0", 5);
 Result<ResponseInfo> Client::save_snapshot(const ReadOptions& options, const ValueSink& sink) {
   std::string tail;  // the last kEndBytes bytes
   Call call = read_call(with_query(kApi + "/admin/snapshot", read_query(options)));
+  call.reads_copy = true;
   call.request.headers.emplace_back("Accept", "application/octet-stream");
   call.request.progress_extends = true;
   call.request.sink = [&](uint64_t offset, std::string_view bytes) {

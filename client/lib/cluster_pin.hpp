@@ -50,7 +50,8 @@ class ClusterPin {
   bool follows() const { return follows_; }
   // Increases whenever the client finds a new primary.
   uint64_t moves() const { return moves_; }
-  // Reads accept a standby until this time, because a search has found no primary.
+  // Stale reads accept a standby until this time, because a search has found no primary.  It is the
+  // maximum if the client has only that standby's servers, and then all reads accept it.
   std::chrono::steady_clock::time_point next_search() const { return next_search_; }
   void set_next_search(std::chrono::steady_clock::time_point time) { next_search_ = time; }
 

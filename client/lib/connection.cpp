@@ -43,8 +43,13 @@ std::optional<Exchange> check_site(ClusterPin& pin, const HttpRequest& request,
   const bool is_standby = pin.follows() && site.role == "standby";
   // The named cluster has executed the request, even if the client has left it meanwhile.
   if (wanted.empty() ? is_own : wanted == site.cluster) {
-    if (!is_standby || !request.prefers_primary || Clock::now() < pin.next_search())
-      return std::nullopt;
+    const bool is_copy = is_standby || (pin.follows() && site.role == "separate");
+    const bool is_refusal = status == 401 || status == 409 || status >= 500;
+    const bool must_search =
+        is_copy && request.needs_primary && !is_refusal
+            ? pin.next_search() != Deadline::max()
+            : is_standby && request.prefers_primary && Clock::now() >= pin.next_search();
+    if (!must_search) return std::nullopt;
     return Exchange{kStandby, {}, "is a standby"};
   }
   if (is_own && status != 421) return std::nullopt;  // a proxy has dropped the name

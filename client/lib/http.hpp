@@ -53,6 +53,7 @@ struct HttpRequest {
   // If nonzero, the exchange ends after this time without progress, even before its deadline.
   Clock::duration silence{0};
   bool prefers_primary = false;  // see ExchangeEnd::kStandby
+  bool needs_primary = false;    // likewise, even if a recent search has found none
 };
 
 struct HttpResponse {

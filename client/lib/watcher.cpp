@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "outage.hpp"
 #include "percent.hpp"
 #include "response.hpp"
 
@@ -25,13 +26,14 @@ Watcher::Watcher(const std::vector<Endpoint>& servers, const SharedState& shared
       limits_{{}, limits.cancel},
       options_(options),
       timeout_(client.timeout),
-      has_all_rules_(client.all_rules),
       can_ask_for_heartbeats_(client.transport == nullptr),
+      heartbeat_(
+          std::clamp(std::min(timeout_, options.idle_timeout) / 3, kHeartbeatMin, kHeartbeatMax)),
       lines_(options.from_revision, &sink, options.on_progress),
       reconnect_deadline_(Clock::now() + timeout_) {
   checker_.set_limits(limits_);
-  if (options.fails_over_early || has_all_rules_)
-    heartbeat_ = std::clamp(timeout_ / 3, kHeartbeatMin, kHeartbeatMax);
+  if (options.reconnects && shared.cluster->has_succeeded())
+    reconnect_deadline_ = deadline_after(options.reconnect_timeout);
 }
 
 Result<WatchEnd> Watcher::run(std::shared_ptr<Connection> first) {
@@ -43,8 +45,7 @@ Result<WatchEnd> Watcher::run(std::shared_ptr<Connection> first) {
       // Pause after data too, because a proxy may cut each stream as soon as it begins.
       const auto left =
           std::chrono::duration_cast<milliseconds>(reconnect_deadline_ - Clock::now());
-      const bool outlasts = has_all_rules_ && shared_.cluster->has_succeeded();
-      if (!received_data_ && left <= backoff && !outlasts) {
+      if (!received_data_ && left <= backoff) {
         return Error{ErrorKind::kUnreachable, "unreachable",
                      "no server can serve the watch" + notes_};
       }
@@ -71,8 +72,7 @@ std::string Watcher::target() const {
   std::string out = "/api/v1/watch?";
   out += options_.key.empty() ? "prefix=" + percent_encode(options_.prefix)
                               : "key=" + percent_encode(options_.key);
-  if (heartbeat_.count() != 0 && can_ask_for_heartbeats_)
-    out += "&heartbeat=" + std::to_string(heartbeat_.count()) + "ms";
+  if (can_ask_for_heartbeats_) out += "&heartbeat=" + std::to_string(heartbeat_.count()) + "ms";
   if (lines_.next() != 0) out += "&from_revision=" + std::to_string(lines_.next());
   if (options_.with_prev) out += "&prev=true";
   if (options_.with_origin) out += "&origin=true";
@@ -88,9 +88,7 @@ Exchange Watcher::connect(Connection& connection) {
   request.method = "GET";
   request.target = target();
   request.headers.emplace_back("Accept", "application/x-ndjson");
-  request.idle_timeout = options_.idle_timeout;
-  if (heartbeat_.count() != 0)
-    request.idle_timeout = std::min(request.idle_timeout, 3 * heartbeat_);
+  request.idle_timeout = std::min(options_.idle_timeout, 3 * heartbeat_);
   request.sink = [this](uint64_t, std::string_view text) { return handle_text(text); };
   request.cancel = limits_.cancel ? &limits_.cancel->state() : nullptr;
   for (request.prefers_primary = true;; request.prefers_primary = false) {
@@ -113,7 +111,7 @@ void Watcher::alive() {
   shared_.cluster->note_success();
   refused_since_.reset();
   notes_.clear();
-  reconnect_deadline_ = Clock::now() + options_.reconnect_timeout;
+  reconnect_deadline_ = deadline_after(options_.reconnect_timeout);
 }
 
 bool Watcher::stop(Error error) {
@@ -141,7 +139,8 @@ bool Watcher::keeps_up(uint64_t before) {
     checked_at_ = Clock::now();
     if (!revision) {
       set_connected(false);
-      return true;
+      // A fenced cluster will deliver no further change.
+      return revision.error().code != "standby" || stop(revision.error());
     }
     awaited_ = *revision;
     is_behind_ = true;
@@ -184,7 +183,7 @@ bool Watcher::handle_exchange(const Exchange& exchange, const Endpoint& server) 
   if (exchange.end == ExchangeEnd::kForeign && is_last_hope)
     return stop({ErrorKind::kMalformedResponse, "malformed_response",
                  server.url() + ": " + exchange.message});
-  if (exchange.end == ExchangeEnd::kOtherCluster && has_all_rules_ && !may_change()) {
+  if (exchange.end == ExchangeEnd::kOtherCluster && !may_change()) {
     const auto revision = checker_.read_revision();
     if (!revision && revision.error().code == "wrong_cluster") return stop(revision.error());
   }
@@ -200,9 +199,7 @@ bool Watcher::handle_exchange(const Exchange& exchange, const Endpoint& server) 
   if (refusal.retryable || (refusal.is_foreign && !is_last_hope)) return true;
   if (awaits_credential(shared_, refusal.error) && may_change()) return true;
   // An old server does not know the parameter.
-  if (refusal.error.code == "invalid" && heartbeat_.count() != 0 &&
-      std::exchange(can_ask_for_heartbeats_, false))
-    return true;
+  if (refusal.error.code == "invalid" && std::exchange(can_ask_for_heartbeats_, false)) return true;
   return stop(std::move(refusal.error));
 }
 

@@ -44,9 +44,8 @@ class Watcher {
   const CallLimits limits_;
   const WatchOptions& options_;
   const std::chrono::milliseconds timeout_;
-  const bool has_all_rules_;
   bool can_ask_for_heartbeats_;  // otherwise a short idle timeout keeps changing the server
-  std::chrono::milliseconds heartbeat_{0};  // 0: that of the server
+  const std::chrono::milliseconds heartbeat_;
 
   ChangeLines lines_;
   std::string server_;  // URL of the current server

@@ -210,7 +210,9 @@ def test_killed_leader():
         last_index = nodes[0].status()["last_index"]
         for node in nodes[1:]:
             node.pause()
-        puts = [Program(command(protocol, nodes, f"put k{protocol} v --if-absent")) for protocol in PROTOCOLS]
+        # Without a revision, they would first wait for a read.
+        puts = [Program(command(protocol, nodes, f"put k{protocol} v --if-absent --request-id {protocol} --request-revision 2"))
+                for protocol in PROTOCOLS]
         wait_for("the writes", lambda: (status := nodes[0].status())["last_index"] >= last_index + 2
                  or not status["leader"])
         nodes[0].kill()

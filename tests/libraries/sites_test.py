@@ -148,7 +148,6 @@ def test_some_clients_stay():
         # With this timeout, a client that waited for a switch would fail the case.
         with (Clients(west, unrelated, timeout=300) as local,
               Clients(east, west, timeout=300, CLUSTER=status(east)["cluster_id"]) as pinned):
-            local.call("get", returns="old")
             local.call("put", fails=["standby"])
             local.call("batch", count=2, returns=2)
             mirror("switch", east, west)

@@ -188,7 +188,7 @@ def test_access_rules_and_rejected_requests():
             equal(sorted(found), [(b"app/a/", None), (b"app/b", b"x")])
         equal(ok(app, "GET", "/kv", prefix="app/", contains="x", **{"in": "values"})["scanned"], 2)
         # A forged cursor that points before the range.
-        head = base64.urlsafe_b64decode(cursor + "==")[:9]
+        head = base64.urlsafe_b64decode(cursor.rpartition("~")[2] + "==")[:9]
         forged = encode(head + b"a").replace("+", "-").replace("/", "_").rstrip("=")
         for option in ({"separator": "/"}, {"contains": "secret"}, {"contains": "x", "in": "values"},
                        {"counts": 1, "preview": 9}):

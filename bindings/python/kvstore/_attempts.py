@@ -208,7 +208,7 @@ class Attempts:
     def _accept(self, attempt: _Attempt) -> None:
         call, response = self._call, attempt.connection
         call.sent, call.store_revision = attempt.sent, response.revision
-        call.is_from_standby = response.headers.get(SITE, b"").startswith(b"standby ")
+        call.role = response.headers.get(SITE, b"").decode("latin1").partition(" ")[0]
         if call.size < MIB and call.path != LOGIN:
             self._cluster.latency = response.heard_at - attempt.sent
         if call.attempts > 1 and not self._is_near:

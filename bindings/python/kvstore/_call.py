@@ -24,6 +24,7 @@ class Call:
     idempotency_key: str = ""
     upload: Callable[[], Iterator[bytes]] | None = None  # replaces the body
     is_write: bool = False  # of keys
+    accepts_standby: bool = False  # an old result does no harm
     streams: bool = False  # return the open response instead of its document
     operation: tuple[str, str | None, int | None] | None = None  # key, TTL and lease, if it can share a request
 
@@ -36,7 +37,12 @@ class Call:
     attempts: int = 0
     sent: float = 0  # when the successful attempt began
     store_revision: int = 0  # of the final response
-    is_from_standby: bool = False  # likewise
+    role: str = ""  # likewise, from X-Kvstore-Site
+
+    def needs_primary(self) -> bool:
+        """Returns True for a read that has not asked for old data.  A watch only delivers its changes late."""
+        is_read = self.path in ("/txn", "/batch") or (self.method == "GET" and self.path != WATCH)
+        return is_read and not (self.is_write or self.accepts_standby or "&consistency=stale" in self.query)
 
 
 def post(path: str, document: Document, **options: Any) -> Call:

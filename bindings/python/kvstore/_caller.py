@@ -108,7 +108,7 @@ class Caller:
         # With an old revision, the cluster could not tell whether a retry is safe.
         if not call.revision and monotonic() > cluster.heard_at + REVISION_AGE_MAX and cluster.latency < spare_time:
             read = revision_call()
-            read.deadline = call.deadline
+            read.deadline, read.accepts_standby = call.deadline, True  # which then refuses the write itself
             await self.sites.run(read, scope)
         call.revision = call.revision or cluster.revision
         seeks_leader = (cluster.searched_term != cluster.term and len(cluster.servers) > 1

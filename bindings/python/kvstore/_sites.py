@@ -18,6 +18,8 @@ if TYPE_CHECKING:
     from ._caller import Caller
 
 SEARCH_TIMEOUT, SEARCH_INTERVAL = 2, 5
+COPIES = "standby", "separate"
+NO_PRIMARY = "no primary responds, and a standby may have old data: to accept that, use the consistency stale, or name only the standby"
 
 
 class _Found(IntEnum):
@@ -32,6 +34,7 @@ class _Search:
     def __init__(self, servers: list[Server], moves: int) -> None:
         self.started, self.moves, self.done = monotonic(), moves, Signal()
         self.found, self.pending = dict.fromkeys(servers, _Found.UNKNOWN), set(servers)
+        self.is_demoted = False  # the client's cluster was the last primary
 
     def result(self) -> _Found:
         return max(self.found.values())
@@ -44,16 +47,16 @@ class Sites:
 
     async def run(self, call: Call, scope: Scope, seeks_leader: bool = False) -> Any:
         while True:
-            moves, call.is_from_standby = self._cluster.moves, False
+            moves, call.role = self._cluster.moves, ""
             try:
                 result = await Attempts(self._caller, call, scope, seeks_leader).run()
             except KvstoreError as error:
                 is_about_site = error.code in ("standby", "wrong_cluster") or isinstance(error, UnauthenticatedError)
                 refusal = str(error) if error.code == "standby" else ""
-                if not ((call.is_from_standby or is_about_site) and await self._repeats(call, scope, moves, refusal)):
+                if not ((call.role in COPIES or is_about_site) and await self._repeats(call, scope, moves, refusal, is_answer=not is_about_site)):
                     raise
             else:
-                if not (call.is_from_standby and await self._discards(result, call, scope, moves)):
+                if not (call.role in COPIES and await self._discards(result, call, scope, moves)):
                     return result
             call.may_log_in_again, seeks_leader = True, False  # a session belongs to one cluster
 
@@ -65,24 +68,44 @@ class Sites:
             return bool(refusals) and await self._repeats(call, scope, moves, refusals[0])
         discards = True
         try:
-            return (discards := await self._repeats(call, scope, moves, ""))
+            return (discards := await self._repeats(call, scope, moves, "", is_answer=True))
         finally:
             if discards and call.streams:
                 result.close()
 
-    async def _repeats(self, call: Call, scope: Scope, moves: int, refusal: str) -> bool:
-        """Returns True if the client has moved, or if the call has waited for a switch."""
-        if self._cluster.moves == moves and call.is_from_standby and not self._caller.settings.cluster:
-            found = await self._search(call, scope, moves, bool(refusal))
-            waits = refusal and found >= (_Found.UNKNOWN if scope.lane == Lane.RENEWAL else _Found.SWITCHING)
-            if waits and self._cluster.moves == moves:
-                call.failure = unavailable(scope, f"{refusal}; no other site has taken over yet: see 'mirror status'")
-                await self._caller.runtime.sleep(scope, min(call.deadline, monotonic() + backoff(call.attempts - 1)))
-                return True
-        return self._cluster.moves != moves
+    async def _repeats(self, call: Call, scope: Scope, moves: int, refusal: str, is_answer: bool = False) -> bool:
+        """Returns True if the client has moved, or if the call has waited for a primary."""
+        if self._cluster.moves != moves or self._caller.settings.cluster:
+            return self._cluster.moves != moves
+        reason = ""
+        if is_answer and call.needs_primary():
+            search = await self._search(call, scope, moves, (inf, 0, 0))
+            if self._cluster.moves == moves and not await self._may_read_standby(search, call, scope):
+                reason = NO_PRIMARY
+        elif call.role == "standby":
+            search = await self._search(call, scope, moves, (0, 0, 0) if refusal else (inf, SEARCH_INTERVAL, 0))
+            if refusal and search.result() >= (_Found.UNKNOWN if scope.lane == Lane.RENEWAL else _Found.SWITCHING):
+                reason = f"{refusal}; no other site has taken over yet: see 'mirror status'"
+        if reason and self._cluster.moves == moves:
+            call.failure = unavailable(scope, reason)
+            await self._caller.runtime.sleep(scope, min(call.deadline, monotonic() + backoff(call.attempts - 1)))
+        return bool(reason) or self._cluster.moves != moves
 
-    async def _search(self, call: Call, scope: Scope, moves: int, is_refused: bool) -> _Found:
-        """Asks all servers for their cluster.  Calls share a search that began after their requests."""
+    async def _may_read_standby(self, search: _Search, call: Call, scope: Scope) -> bool:
+        """Returns True if no server of the client can have newer data than its cluster, a standby."""
+        if _Found.UNKNOWN in search.found.values():  # they may be its own members
+            status = Call("GET", "/cluster/status", deadline=min(call.deadline, monotonic() + SEARCH_TIMEOUT))
+            with suppress(KvstoreError):
+                members = (await Attempts(self._caller, status, scope).run()).get("members", ())
+                own = {address for member in members for address in member.get("api_addresses", {}).values()}
+                search.found.update({server: _Found.ONLY_OWN for server in search.found if server.authority in own})
+        return _Found.UNKNOWN not in search.found.values() and (search.result() == _Found.ONLY_OWN or search.is_demoted)
+
+    async def _search(self, call: Call, scope: Scope, moves: int, validities: tuple[float, ...]) -> _Search:
+        """Asks all servers for their cluster.  Calls share a search that began after their requests.
+
+        An earlier search is good for the seconds in `validities`, by its result.
+        """
         runtime, until = self._caller.runtime, (monotonic() + call.deadline) / 2
         while True:
             with self._mutex:
@@ -90,9 +113,8 @@ class Sites:
                 if search and search.moves != moves:
                     search = None
                 if search and (search.done.is_set or now >= search.started + SEARCH_TIMEOUT):
-                    validity = 0 if is_refused else (inf, SEARCH_INTERVAL, 0)[search.result()]
-                    if search.started + validity >= call.sent:
-                        return search.result()
+                    if search.started + validities[search.result()] >= call.sent:
+                        return search
                     search = None
                 servers = [] if search else self._cluster.servers
                 search = self._latest = search or _Search(servers, moves)
@@ -100,7 +122,7 @@ class Sites:
                 runtime.spawn(self._ask(server, search), may_block=True)
             await runtime.sleep(scope, min(until, search.started + SEARCH_TIMEOUT), search.done)
             if self._cluster.moves != moves or monotonic() >= until:
-                return search.result()
+                return search
 
     async def _ask(self, server: Server, search: _Search) -> None:
         cluster = self._cluster
@@ -108,6 +130,7 @@ class Sites:
             response = await cluster.health(server, self._caller.lingering, SEARCH_TIMEOUT, header("X-Kvstore-Cluster", cluster.id))
             its_id, (role, _, primaries) = response.headers.get(b"X-Kvstore-Cluster"), site_of(response)
             if its_id and cluster.observe(response):
+                search.is_demoted |= role == "standby" and primaries[0] == cluster.id
                 search.found[server] = _Found.ONLY_OWN
             elif its_id and role == "standby" and primaries[0] in (cluster.id, its_id.decode("latin1")):
                 search.found[server] = _Found.SWITCHING

@@ -25,6 +25,8 @@ export interface Call {
   lingers?: boolean;
   /** Set if the write can share a request. */
   key?: string;
+  /** An old result does no harm. */
+  acceptsStandby?: boolean;
 
   deadline?: number;
   isWrite?: boolean;
@@ -42,7 +44,8 @@ export interface Call {
   sent?: number;
   /** That of the final response. */
   storeRevision?: number;
-  isFromStandby?: boolean;
+  /** Likewise, from X-Kvstore-Site. */
+  role?: string;
 }
 
 export function post(path: string, document: object, options: Partial<Call>): Call {
@@ -54,6 +57,12 @@ export function post(path: string, document: object, options: Partial<Call>): Ca
 export function revisionCall({ signal, lane, timeoutMs, deadline }: Partial<Call>): Call {
   const query = { start: 0, end: 0, consistency: "linearizable" };
   return { method: "GET", path: "/kv", query, signal, lane, timeoutMs, deadline };
+}
+
+/** Returns true for a read that has not asked for old data. A watch only delivers its changes late. */
+export function needsPrimary({ method, path, query, isWrite, acceptsStandby }: Call): boolean {
+  const isRead = path === "/txn" || path === "/batch" || (method === "GET" && path !== WATCH);
+  return isRead && !isWrite && !acceptsStandby && query?.consistency !== "stale";
 }
 
 /** A second for each MiB. */

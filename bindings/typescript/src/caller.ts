@@ -98,7 +98,7 @@ export class Caller {
     if (this.settings.user && !call.revision) await this.session?.token(call); // a login also gives the revision
     // With an old revision, the cluster could not tell whether a retry is safe.
     if (!call.revision && performance.now() > cluster.heardAt + REVISION_AGE_MS_MAX && cluster.latencyMs < spareMs) {
-      await this.sites.run(revisionCall(call));
+      await this.sites.run({ ...revisionCall(call), acceptsStandby: true }); // which then refuses the write itself
     }
     call.isWrite = true;
     call.revision ||= cluster.revision;

@@ -196,7 +196,7 @@ export class Failover {
     if (result instanceof Retry) return this.#note(attempt, result);
     call.sent = attempt.sent;
     call.storeRevision = Number(outcome.reply.header("x-kvstore-revision"));
-    call.isFromStandby = outcome.reply.header("x-kvstore-site")?.startsWith("standby ");
+    call.role = outcome.reply.header("x-kvstore-site")?.split(" ")[0];
     if (isCheap(call)) caller.cluster.latencyMs = performance.now() - attempt.sent;
     if (call.attempts! > 1 && !this.#isNear) caller.cluster.promote(attempt.server);
     if (!(result instanceof KvstoreError) || result.code === "not_found") caller.noteSuccess(call);

@@ -1,5 +1,5 @@
 // Takes a call from a standby to its primary. See "Two sites" in bindings/BEHAVIOR.md.
-import { type Call, unavailable } from "./call.js";
+import { type Call, needsPrimary, unavailable } from "./call.js";
 import type { Caller } from "./caller.js";
 import { siteOf } from "./cluster.js";
 import { KvstoreError, UnauthenticatedError } from "./errors.js";
@@ -10,13 +10,25 @@ import type { WireResult } from "./wire.js";
 const SEARCH_TIMEOUT_MS = 2000, SEARCH_INTERVAL_MS = 5000;
 // What the servers say if none is a new primary. Later values take precedence.
 const ONLY_OWN = 0, UNKNOWN = 1, SWITCHING = 2;
+const NO_PRIMARY = "no primary responds, and a standby may have old data: to accept that, use the consistency stale, or name only the standby";
 
 interface Search {
   started: number;
   moves: number;
-  found: number;
+  /** By server. */
+  found: Map<string, number>;
+  /** The client's cluster was the last primary. */
+  isDemoted?: boolean;
   running?: Promise<unknown>;
 }
+
+interface Status {
+  members?: { api_addresses?: Record<string, string> }[];
+}
+
+const resultOf = ({ found }: Search) => Math.max(...found.values());
+const unknownOf = ({ found }: Search) => [...found.keys()].filter((server) => found.get(server) === UNKNOWN);
+const isFromCopy = ({ role }: Call) => role === "standby" || role === "separate";
 
 export class Sites {
   #latest?: Search;
@@ -25,7 +37,8 @@ export class Sites {
 
   async run<T>(call: Call): Promise<T> {
     // A session belongs to one cluster.
-    for (; ; call.hasLoggedInAgain = call.seeksLeader = call.isFromStandby = false) {
+    for (; ; call.hasLoggedInAgain = call.seeksLeader = false) {
+      call.role = undefined;
       const { moves } = this.caller.cluster;
       let result: T;
       try {
@@ -34,10 +47,10 @@ export class Sites {
         if (!(error instanceof KvstoreError)) throw error;
         const refusal = error.code === "standby" ? error.message : "";
         const isAboutSite = refusal || error.code === "wrong_cluster" || error instanceof UnauthenticatedError;
-        if ((call.isFromStandby || isAboutSite) && await this.#repeats(call, moves, refusal)) continue;
+        if ((isFromCopy(call) || isAboutSite) && await this.#repeats(call, moves, refusal, !isAboutSite)) continue;
         throw error;
       }
-      if (!call.isFromStandby || !await this.#discards(result, call, moves)) return result;
+      if (!isFromCopy(call) || !await this.#discards(result, call, moves)) return result;
     }
   }
 
@@ -50,58 +63,84 @@ export class Sites {
     }
     let discards = true;
     try {
-      return (discards = await this.#repeats(call, moves, ""));
+      return (discards = await this.#repeats(call, moves, "", true));
     } finally {
       if (discards && call.streams) (result as Stream).exchange.abort();
     }
   }
 
-  /** Returns true if the client has moved, or if the call has waited for a switch. */
-  async #repeats(call: Call, moves: number, refusal: string): Promise<boolean> {
+  /** Returns true if the client has moved, or if the call has waited for a primary. */
+  async #repeats(call: Call, moves: number, refusal: string, isAnswer = false): Promise<boolean> {
     const { cluster, settings } = this.caller;
-    if (cluster.moves === moves && call.isFromStandby && !settings.cluster) {
-      const found = await this.#search(call, moves, Boolean(refusal));
-      if (refusal && found >= (call.lane === "renewal" ? UNKNOWN : SWITCHING) && cluster.moves === moves) {
-        call.failure = unavailable(call, `${refusal}; no other site has taken over yet: see 'mirror status'`);
-        await sleep(Math.min(msUntil(call.deadline!), backoffMs(call.attempts! - 1)), call.signal);
-        return true;
+    if (cluster.moves !== moves || settings.cluster) return cluster.moves !== moves;
+    let reason = "";
+    if (isAnswer && needsPrimary(call)) {
+      const search = await this.#search(call, moves, [Infinity, 0, 0]);
+      if (cluster.moves === moves && !await this.#mayReadStandby(search, call)) reason = NO_PRIMARY;
+    } else if (call.role === "standby") {
+      const search = await this.#search(call, moves, refusal ? [0, 0, 0] : [Infinity, SEARCH_INTERVAL_MS, 0]);
+      if (refusal && resultOf(search) >= (call.lane === "renewal" ? UNKNOWN : SWITCHING)) {
+        reason = `${refusal}; no other site has taken over yet: see 'mirror status'`;
       }
     }
-    return cluster.moves !== moves;
+    if (reason && cluster.moves === moves) {
+      call.failure = unavailable(call, reason);
+      await sleep(Math.min(msUntil(call.deadline!), backoffMs(call.attempts! - 1)), call.signal);
+    }
+    return Boolean(reason) || cluster.moves !== moves;
   }
 
-  /** Asks all servers for their cluster. Calls share a search that began after their requests. */
-  async #search(call: Call, moves: number, isRefused: boolean): Promise<number> {
+  /** Returns true if no server of the client can have newer data than its cluster, a standby. */
+  async #mayReadStandby(search: Search, { signal, lane, timeoutMs, deadline }: Call): Promise<boolean> {
+    if (unknownOf(search).length) { // they may be its own members
+      deadline = Math.min(deadline!, performance.now() + SEARCH_TIMEOUT_MS);
+      const status = new Failover(this.caller, { method: "GET", path: "/cluster/status", signal, lane, timeoutMs, deadline });
+      const { members = [] } = await status.run<Status>().catch((): Status => ({}));
+      const own = members.flatMap(({ api_addresses = {} }) => Object.values(api_addresses));
+      for (const server of unknownOf(search)) {
+        if (own.includes(server.split("//")[1])) search.found.set(server, ONLY_OWN);
+      }
+    }
+    return !unknownOf(search).length && (resultOf(search) === ONLY_OWN || Boolean(search.isDemoted));
+  }
+
+  /**
+   * Asks all servers for their cluster. Calls share a search that began after their requests.
+   * An earlier search is good for the time in `validitiesMs`, by its result.
+   */
+  async #search(call: Call, moves: number, validitiesMs: number[]): Promise<Search> {
     for (const ends = (performance.now() + call.deadline!) / 2; ;) {
       let search = this.#latest?.moves === moves ? this.#latest : undefined;
-      if (search && !search.running) {
-        const validityMs = isRefused ? 0 : [Infinity, SEARCH_INTERVAL_MS, 0][search.found];
-        if (search.started + validityMs >= call.sent!) return search.found;
-      }
+      if (search && !search.running && search.started + validitiesMs[resultOf(search)] >= call.sent!) return search;
       if (!search?.running) search = this.#latest = this.#begin();
       await until(until(search.running!, AbortSignal.timeout(msUntil(ends))).catch(() => {}), call.signal);
-      if (search.running || this.caller.cluster.moves !== moves) return Math.max(search.found, UNKNOWN);
+      if (search.running || this.caller.cluster.moves !== moves) return search;
     }
   }
 
   #begin(): Search {
-    const { cluster } = this.caller, search: Search = { started: performance.now(), moves: cluster.moves, found: ONLY_OWN };
+    const { cluster } = this.caller, found = new Map(cluster.servers.map((server) => [server, UNKNOWN]));
+    const search: Search = { started: performance.now(), moves: cluster.moves, found };
     search.running = new Promise((resolve) => {
       Promise.allSettled(cluster.servers.map(async (server) => {
-        search.found = Math.max(await this.#ask(server).catch(() => UNKNOWN), search.found);
+        await this.#ask(server, search).catch(() => {});
         if (cluster.moves !== search.moves) resolve(undefined);
       })).then(resolve);
     }).then(() => (search.running = undefined));
     return search;
   }
 
-  async #ask(server: string): Promise<number> {
+  async #ask(server: string, search: Search): Promise<void> {
     const { cluster, settings, transport } = this.caller, headers = { "X-Kvstore-Cluster": cluster.id };
     const exchange = transport.send({ method: "GET", server, target: `${settings.root}/health`, headers });
     try {
       const reply = await until(exchange.reply, AbortSignal.timeout(SEARCH_TIMEOUT_MS)), { id, role, primaries } = siteOf(reply);
-      if (id && cluster.observe(reply)) return ONLY_OWN;
-      return role === "standby" && [cluster.id, id].includes(primaries[0]) ? SWITCHING : UNKNOWN;
+      if (id && cluster.observe(reply)) {
+        search.found.set(server, ONLY_OWN);
+        search.isDemoted ||= role === "standby" && primaries[0] === id;
+      } else if (role === "standby" && [cluster.id, id].includes(primaries[0])) {
+        search.found.set(server, SWITCHING);
+      }
     } finally {
       exchange.abort();
     }

@@ -117,6 +117,7 @@ EngineRouter::EngineRouter(const ApiUse& use, size_t api, const ReplicaSet* repl
   // The limits are the same in all keyspaces.
   table_.get_extension = [](void* ctx, const char* id) noexcept -> const void* {
     if (id != nullptr && Bytes(id) == sdk::SiteTable::kId) return &of(ctx).site_;
+    if (id != nullptr && Bytes(id) == sdk::FeatureLevelTable::kId) return &of(ctx).level_;
     if (id != nullptr && Bytes(id) == KVS_MEMBERSHIP_ID) return &of(ctx).membership_;
     if (id != nullptr && Bytes(id) == KVS_CALL_RUNNER_ID) return &of(ctx).runner_;
     if (id != nullptr && Bytes(id) == KVS_KEYSPACES_ID) return &of(ctx).keyspaces_;
@@ -125,6 +126,10 @@ EngineRouter::EngineRouter(const ApiUse& use, size_t api, const ReplicaSet* repl
   };
   membership_ = {sizeof membership_, 0, this,
                  [](void* ctx) noexcept { return uint32_t{of(ctx).removed_->load()}; }};
+  level_.ctx = this;
+  level_.level = [](void* ctx) noexcept -> uint32_t {
+    return of(ctx).default_.engine().view()->identity.version_min;
+  };
   site_.ctx = this;
   site_.describe = [](void* ctx, const kvs_slice* name, bool is_foreign, kvs_slice_sink sink,
                       void* sctx) noexcept {

@@ -11,6 +11,7 @@
 
 #include <kvstore/abi/keyspaces.h>
 #include <kvstore/abi/membership.h>
+#include <kvstore/sdk/feature_level.hpp>
 #include <kvstore/sdk/site.hpp>
 
 #include "runtime/engine/engine.hpp"
@@ -53,6 +54,7 @@ class EngineRouter {
   kvs_membership membership_{};
   kvs_keyspaces keyspaces_{};
   sdk::SiteTable site_{};
+  sdk::FeatureLevelTable level_{};
 };
 
 }  // namespace kvstore::node::runtime

@@ -4,6 +4,7 @@
 
 #include <kvstore/sdk/text/utf8.hpp>
 
+#include "api/cursor.hpp"
 #include "native/service.hpp"
 #include "rpc/subscription.hpp"
 
@@ -29,6 +30,13 @@ kvs_read_options read_options_of(const v1::ReadOptions& options) {
   return out;
 }
 
+template <typename Request>
+api::PageStart start_of(Call& call, const Request& request) {
+  return api::open_cursor(request.cursor(), request.has_read()
+                                                ? read_options_of(request.read())
+                                                : call.context().options.default_read);
+}
+
 // A client that stops reading must not keep a reader or a snapshot open.
 Task<> send_chunk(Call& call, v1::Chunk* chunk) {
   const Options& options = call.context().options;
@@ -49,18 +57,18 @@ class ChunkReader {
         request_(request),
         value_bytes_max_(value_bytes_max),
         range_(range_of(request.range())),
-        read_(call,
-              request.has_read() ? read_options_of(request.read())
-                                 : call.context().options.default_read,
-              range_.kind == KVS_RANGE_KEY ? ReadCost::kSmall : ReadCost::kScan),
-        cursor_(request.cursor()),
+        start_(start_of(call, request)),
+        read_(call, start_.read, range_.kind == KVS_RANGE_KEY ? ReadCost::kSmall : ReadCost::kScan),
+        cursor_(start_.position),
         items_left_(request.limit() != 0 ? request.limit() : UINT64_MAX) {}
 
   // Fills an empty chunk.
   Task<> next(v1::Chunk* chunk) {
     chunk_ = chunk;
-    return read_.step(caller_of(call_, request_.header()),
-                      [this](const Reader& reader) { fill(reader); });
+    Task<> step = read_.step(caller_of(call_, request_.header()),
+                             [this](const Reader& reader) { fill(reader); });
+    if (start_.position.empty()) return step;
+    return api::await_page(std::move(step), /*has_cursor=*/true);
   }
 
   // These are valid after next().
@@ -127,6 +135,7 @@ class ChunkReader {
   const v1::ListRequest& request_;
   const uint64_t value_bytes_max_;
   const kvs_range range_;
+  const api::PageStart start_;
   api::LongRead read_;
 
   std::string cursor_;  // where the next scan resumes
@@ -179,7 +188,8 @@ Task<> handle_list(Call& call, const v1::ListRequest& request, v1::ListResponse*
   co_await reader.next(&chunk);
   response->set_allocated_header(chunk.release_header());
   response->mutable_items()->Swap(chunk.mutable_items());
-  response->set_cursor(reader.cursor());
+  response->set_cursor(api::make_cursor(call.context().engine.table(),
+                                        response->header().revision(), reader.cursor()));
 }
 
 Task<> handle_export(Call& call, const v1::ListRequest& request, v1::Chunk* chunk) {
@@ -274,9 +284,10 @@ void copy_event(const kvs_event& event, bool with_values, v1::Event* out) {
 
 Task<> handle_history(Call& call, const v1::HistoryRequest& request,
                       v1::HistoryResponse* response) {
+  const api::PageStart start = start_of(call, request);
   kvs_history_options options{};
   options.range = range_of(request.range());
-  options.cursor = sdk::slice(request.cursor());
+  options.cursor = sdk::slice(start.position);
   options.from_revision = request.from_revision();
   options.limit =
       request.limit() != 0 ? std::min(request.limit(), kPageItemsMax) : kDefaultHistoryLimit;
@@ -289,14 +300,16 @@ Task<> handle_history(Call& call, const v1::HistoryRequest& request,
       copy_event(event, !request.keys_only(), response->add_events());
     });
     response->mutable_header()->set_revision(reader.revision());
-    response->set_cursor(page.cursor);
+    response->set_cursor(
+        api::make_cursor(call.context().engine.table(), reader.revision(), page.cursor));
     response->set_oldest_revision(page.oldest_revision);
     call.reserve_memory(response->ByteSizeLong());
   };
   const kvs_call caller = caller_of(call, request.header());
-  const kvs_read_options read =
-      request.has_read() ? read_options_of(request.read()) : call.context().options.default_read;
-  co_await api::read(call, caller, read, std::ref(fill), ReadCost::kScan);
+  Task<> page =
+      api::await_page(api::read(call, caller, start.read, std::ref(fill), ReadCost::kScan),
+                      !start.position.empty());
+  co_await page;
 }
 
 }  // namespace

@@ -1,6 +1,7 @@
 // GET /api/v1/history: one page of the changes of a key or a range, newest first.
 #include <algorithm>
 
+#include "api/cursor.hpp"
 #include "handlers/kv_list.hpp"
 #include "handlers/kv_read.hpp"
 #include "handlers/range_params.hpp"
@@ -13,7 +14,8 @@ namespace {
 
 constexpr uint64_t kDefaultHistoryLimit = 100;
 
-Response history_response(const Reader& reader, const kvs_history_options& options) {
+Response history_response(const Context& context, const Reader& reader,
+                          const kvs_history_options& options) {
   Response response;
   std::string& out = response.body;
   uint64_t count = 0;
@@ -24,7 +26,8 @@ Response history_response(const Reader& reader, const kvs_history_options& optio
   });
   out.append("],\"oldest_revision\":");
   append_number(page.oldest_revision, &out);
-  append_page_end(reader.revision(), count, page.cursor, &out);
+  append_page_end(reader.revision(), count,
+                  api::make_cursor(context.engine.table(), reader.revision(), page.cursor), &out);
   response.revision = reader.revision();
   response.term = reader.term();
   return response;
@@ -43,15 +46,22 @@ Task<> handle_history(Context& context, const Request& request, Exchange& exchan
       params.unsigned_integer("limit").value_or(std::min(kDefaultHistoryLimit, limit_max));
   if (options.limit == 0 || options.limit > limit_max)
     throw bad_request("parameter \"limit\" must be 1.." + std::to_string(limit_max));
-  if (const std::string* cursor = params.text("cursor")) options.cursor = sdk::slice(*cursor);
   if (params.boolean("prev", false)) options.flags |= KVS_OP_PREV;
   if (params.boolean("keys_only", false)) options.flags |= KVS_OP_KEYS_ONLY;
 
   const kvs_call call = make_call(context, request, params);
-  const kvs_read_options read = parse_read_options(params, context.config.default_read);
+  const std::string* cursor = params.text("cursor");
+  api::PageStart start{{}, parse_read_options(params, context.config.default_read)};
+  if (cursor != nullptr) start = api::open_cursor(*cursor, start.read);
+  options.cursor = sdk::slice(start.position);
   Response response;
-  const auto list = [&](const Reader& reader) { response = history_response(reader, options); };
-  co_await api::read(exchange, call, read, std::ref(list), api::ReadCost::kScan);
+  const auto list = [&](const Reader& reader) {
+    response = history_response(context, reader, options);
+  };
+  Task<> page =
+      api::await_page(api::read(exchange, call, start.read, std::ref(list), api::ReadCost::kScan),
+                      cursor != nullptr);
+  co_await page;
   exchange.respond(std::move(response));
 }
 

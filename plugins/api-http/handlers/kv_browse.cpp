@@ -53,8 +53,8 @@ class BrowsePage {
       append_number(examined_keys_, &out_);
     }
     if (plan_.counts) append_count(",\"total\":", plan_.range);
-    append_page_end(reader_.revision(), count_, more ? encode_cursor(plan_.range, last_) : "",
-                    &out_);
+    const uint64_t revision = reader_.revision();
+    append_page_end(revision, count_, more ? plan_.cursor_after(last_, revision) : "", &out_);
     Response response;
     response.body = std::move(out_);
     return response;

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "api/cursor.hpp"
 #include "handlers/kv_common.hpp"
 #include "handlers/kv_read.hpp"
 #include "handlers/range_params.hpp"
@@ -79,7 +80,9 @@ void parse_browsing(const Context& context, const Params& params, bool lines, Li
 
 // Shrinks plan->rest to the keys after the cursor. Returns false if the cursor is invalid.
 bool apply_cursor(const std::string& cursor, ListPlan* plan) {
-  const auto last = decode_cursor(plan->range, cursor);
+  const api::PageStart start = api::open_cursor(cursor, plan->read);
+  plan->read = start.read;
+  const auto last = decode_cursor(plan->range, start.position);
   if (!last) return false;
   const std::string_view group = plan->group_of(*last);
   if (!group.empty()) return plan->rest.continue_after_prefix(group);
@@ -89,6 +92,7 @@ bool apply_cursor(const std::string& cursor, ListPlan* plan) {
 
 ListPlan parse_plan(const Context& context, const Params& params, bool lines) {
   ListPlan plan;
+  plan.engine = context.engine.table();
   plan.range = parse_range(context, params);
   plan.range.reverse = params.boolean("reverse", false);
   plan.rest = plan.range;
@@ -100,6 +104,7 @@ ListPlan parse_plan(const Context& context, const Params& params, bool lines) {
     throw bad_request("parameter \"limit\" must be 1.." + std::to_string(limit_max));
   }
   parse_browsing(context, params, lines, &plan);
+  plan.read = parse_read_options(params, context.config.default_read);
   const std::string* cursor = params.text("cursor");
   if (cursor != nullptr && !apply_cursor(*cursor, &plan)) {
     throw ApiError(400, "invalid_cursor",
@@ -130,7 +135,8 @@ Response page_response(const Context& context, ListPlan plan, const Reader& read
     if (more && count == 0) check_deadline(context, deadline_ns);
   }
   out.push_back(']');
-  append_page_end(reader.revision(), count, more ? encode_cursor(plan.range, last_key) : "", &out);
+  const uint64_t revision = reader.revision();
+  append_page_end(revision, count, more ? plan.cursor_after(last_key, revision) : "", &out);
   return response;
 }
 
@@ -169,9 +175,11 @@ Task<> handle_kv_list(Context& context, const Request& request, Exchange& exchan
   const uint64_t deadline_ns = call.deadline_ns != 0 ? call.deadline_ns : now_ns + kDefaultScanNs;
   if (count_only) call.deadline_ns = deadline_ns;
   ListPlan plan = parse_plan(context, params, lines);
-  const kvs_read_options options = parse_read_options(params, context.config.default_read);
+  const bool has_cursor = params.text("cursor") != nullptr;
   if (lines && !count_only) {
-    co_await stream_list(exchange, call, options, &plan, deadline_ns - now_ns);
+    Task<> stream =
+        api::await_page(stream_list(exchange, call, &plan, deadline_ns - now_ns), has_cursor);
+    co_await stream;
     co_return;
   }
   Response response;
@@ -181,11 +189,17 @@ Task<> handle_kv_list(Context& context, const Request& request, Exchange& exchan
     response.revision = reader.revision();
     response.term = reader.term();
   };
-  co_await api::read(exchange, call, options, std::ref(list), api::ReadCost::kScan);
+  Task<> page = api::await_page(
+      api::read(exchange, call, plan.read, std::ref(list), api::ReadCost::kScan), has_cursor);
+  co_await page;
   exchange.respond(std::move(response));
 }
 
 }  // namespace
+
+std::string ListPlan::cursor_after(std::string_view last_key, uint64_t revision) const {
+  return api::make_cursor(engine, revision, encode_cursor(range, last_key));
+}
 
 void check_deadline(const Context& context, uint64_t deadline_ns) {
   if (context.host.now_ns() <= deadline_ns) return;

@@ -10,9 +10,11 @@
 namespace kvstore::http {
 
 struct ListPlan {
-  KeyRange range;      // the requested range, to which cursors are tied
-  KeyRange rest;       // the part of `range` after the cursor
-  uint64_t limit = 0;  // 0: all
+  const kvs_engine* engine = nullptr;
+  kvs_read_options read{};  // at the revision of the cursor
+  KeyRange range;           // the requested range, to which cursors are tied
+  KeyRange rest;            // the part of `range` after the cursor
+  uint64_t limit = 0;       // 0: all
   bool keys_only = false;
   std::string separator;                  // empty: no groups
   size_t prefix_bytes = 0;                // the length of the parameter "prefix"
@@ -28,6 +30,7 @@ struct ListPlan {
   // Returns the key up to and including the first separator after the prefix. Returns an empty
   // string if the key is in no group.
   std::string_view group_of(std::string_view key) const;
+  std::string cursor_after(std::string_view last_key, uint64_t revision) const;
 };
 
 // Total size of the keys and values in one page. This is 4 MiB in base64.
@@ -52,8 +55,7 @@ Response browse_response(const Context& context, ListPlan plan, const Reader& re
 // The last line is {"end":true,"revision","count","more","cursor"?} or {"error":{...}}. A stream
 // with neither was truncated. If the engine expires the reader because the client is slow, the
 // stream continues with a new reader at the same revision.
-Task<> stream_list(Exchange& exchange, kvs_call call, kvs_read_options options, ListPlan* plan,
-                   uint64_t search_ns);
+Task<> stream_list(Exchange& exchange, kvs_call call, ListPlan* plan, uint64_t search_ns);
 
 // Appends the last line. `cursor` is the position to resume from, or empty if no items remain.
 void append_end_line(uint64_t revision, uint64_t count, const std::string& cursor,

@@ -132,7 +132,7 @@ bool read_may_wait(const Request& request) {
   if (!parse_query(request.query, &pairs)) return false;  // the handler will reject it
   bool stale = false;
   for (const auto& [name, value] : pairs) {
-    if (name == "min_revision") return true;
+    if (name == "min_revision" || name == "cursor") return true;
     if (name == "consistency") stale = value == "stale";
   }
   return !stale;

@@ -37,7 +37,7 @@ class LineSource {
   }
 
   void append_end(uint64_t revision, std::string* out) const {
-    append_end_line(revision, count_, more_ ? encode_cursor(plan_.range, last_key_) : "", out);
+    append_end_line(revision, count_, more_ ? plan_.cursor_after(last_key_, revision) : "", out);
   }
 
  private:
@@ -116,9 +116,8 @@ void append_end_line(uint64_t revision, uint64_t count, const std::string& curso
   out->append("}\n");
 }
 
-Task<> stream_list(Exchange& exchange, kvs_call call, kvs_read_options options, ListPlan* plan,
-                   uint64_t search_ns) {
-  api::LongRead read(exchange, options);
+Task<> stream_list(Exchange& exchange, kvs_call call, ListPlan* plan, uint64_t search_ns) {
+  api::LongRead read(exchange, plan->read);
   Response response;
   response.content_type = kLinesType;
   response.more_bytes.reset();

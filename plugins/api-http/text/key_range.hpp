@@ -1,4 +1,4 @@
-// Pagination cursors for list requests.
+// The positions in the cursors of lists.  api/cursor.hpp adds the revision.
 #pragma once
 
 #include <cstdint>

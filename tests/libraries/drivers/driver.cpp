@@ -159,6 +159,7 @@ class Driver {
     if (s.call == "get") {
       kv::ReadOptions read;
       read.revision = s.revision;
+      if (variable("CONSISTENCY") == "stale") read.consistency = kv::Consistency::kStale;
       const auto got = client_.get(s.key, read);
       return !got && got.error().code == "not_found" ? json(false) : json(must(got).item.value);
     }
@@ -299,7 +300,6 @@ int main(int, char** arguments) {
   options.password = variable("PASSWORD");
   options.password_file = variable("PASSWORD_FILE");
   options.token_file = variable("TOKEN_FILE");
-  options.all_rules = true;
   options.zone = variable("ZONE");
   if (!options.zone.empty()) options.read_from = kv::ReadFrom::kNearest;
   Driver driver(options);

@@ -7,7 +7,8 @@ import { setTimeout } from "node:timers/promises";
 
 import { Client, key as keyNamed, KvstoreError, op, UnauthenticatedError } from "kvstore-client";
 
-const kv = new Client({ timeoutMs: process.argv[2] * 1000, readNearest: "KVSTORE_ZONE" in process.env });
+const kv = new Client({ timeoutMs: process.argv[2] * 1000, readNearest: "KVSTORE_ZONE" in process.env,
+  consistency: process.env.KVSTORE_CONSISTENCY });
 const show = (item) => `${item.key}=${item.text}`;
 let lock, view, idempotencyKey;
 

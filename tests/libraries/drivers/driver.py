@@ -53,7 +53,8 @@ class OnLoop:
 
 
 def connect():
-    options = {"timeout": int(sys.argv[1]), "read_nearest": "KVSTORE_ZONE" in os.environ}
+    options = {"timeout": int(sys.argv[1]), "read_nearest": "KVSTORE_ZONE" in os.environ,
+               "consistency": os.environ.get("KVSTORE_CONSISTENCY")}
     return OnLoop(kvstore.AsyncClient(**options)) if "KVS_ASYNCIO" in os.environ else kvstore.Client(**options)
 
 

@@ -19,13 +19,15 @@ using test::SeenRequest;
 // A server with a fixed response, and a client with a short timeout.
 struct Fixture {
   explicit Fixture(Reply reply)
-      : server([reply](const SeenRequest&) { return reply; }), client(make(server, reply.status)) {}
+      : server([reply](const SeenRequest&) { return reply; }), client(make(server, reply)) {}
 
-  static Client make(const ScriptedServer& server, int status) {
+  static Client make(const ScriptedServer& server, const Reply& reply) {
     ClientOptions options;
     options.servers = {server.url()};
-    // Server errors are retried until the timeout.  Other calls must not depend on it.
-    options.timeout = std::chrono::seconds(status >= 500 ? 1 : 10);
+    // Server errors and foreign responses are retried until the timeout.  Other calls must not
+    // depend on it.
+    const bool is_retried = reply.status >= 500 || reply.headers.contains("X-Kvstore-Node");
+    options.timeout = std::chrono::seconds(is_retried ? 1 : 10);
     auto client = Client::create(options);
     REQUIRE(client);
     return std::move(*client);

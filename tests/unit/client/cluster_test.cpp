@@ -86,7 +86,9 @@ TEST_CASE("a cluster mismatch error names both clusters") {
   int other = 0;
   ScriptedServer b(member_of(kOther, &other));
   const std::string dead = dead_url();
-  Client client = connect(options_of({dead, b.url()}, kOurs));
+  ClientOptions options = options_of({dead, b.url()}, kOurs);
+  options.request_ids = false;  // so that the put is the first request
+  Client client = connect(options);
   const auto result = client.put("k", "v");
   REQUIRE_FALSE(result);
   CHECK(result.error().kind == ErrorKind::kUnreachable);

@@ -155,13 +155,17 @@ TEST_CASE("list") {
         "a     5         2        1\n"
         "\\xff  6         1        (2000000 bytes)\n");
   CHECK(run_with(reply, {"list", "--keys-only"}).out == "a\n\\xff\n");
-  const auto json = run_with(reply, {"list", "--format", "json"}).document();
+  const ScriptedServer server([&](const SeenRequest& request) {
+    return request.path == "/api/v1/kv" ? reply : Reply{200, "large", {}, Reply::Action::kAnswer};
+  });
+  const auto json =
+      test::run_cli({"list", "--format", "json", "--server", server.url()}).document();
   CHECK(json["count"] == 2);
   CHECK(json["more"] == false);
   CHECK(json["revision"] == 9);
   CHECK(json["items"][0]["value"] == "MQ==");
   CHECK(json["items"][1]["key_base64"] == "/w==");
-  CHECK(json["items"][1]["value"].is_null());
+  CHECK(json["items"][1]["value"] == "bGFyZ2U=");
 }
 
 TEST_CASE("put stores @FILE as text, and mentions --file if that file exists") {
@@ -204,14 +208,15 @@ TEST_CASE("leases") {
   CHECK(run_with(granted, {"lease", "grant", "10s", "--format", "json"}).document() ==
         nlohmann::json({{"id", 7}, {"ttl_ms", 10000}}));
   const Reply seen = json_reply(200, R"({"id":7,"ttl_ms":10000,"remaining_ms":1234,
-    "keys":[{"key":"a\n"},{"key_base64":"/w=="}],"more_keys":true})");
+    "keys":[{"key":"a\n"},{"key_base64":"/w=="}],"more_keys":false})");
   const auto table = run_with(seen, {"lease", "get", "7"});
   CHECK(table.out == "lease 7 ttl 10000ms remaining 1234ms\n  a\\n\n  \\xff\n");
-  CHECK(table.err == "there are more keys\n");
   const auto json = run_with(seen, {"lease", "get", "7", "--format", "json"}).document();
   CHECK(json["remaining_ms"] == 1234);
   CHECK(json["keys"][1]["key_base64"] == "/w==");
-  CHECK(json["more_keys"] == true);
+  CHECK(json["more_keys"] == false);
+  const Reply stuck = json_reply(200, R"({"id":7,"keys":[{"key":"a"}],"more_keys":true})");
+  CHECK(run_with(stuck, {"lease", "get", "7"}).code == 5);
   const Reply page = json_reply(
       200, R"({"leases":[{"id":7,"ttl_ms":10000,"remaining_ms":5},{"id":12,"ttl_ms":2000}]})");
   CHECK(run_with(page, {"lease", "list"}).out ==

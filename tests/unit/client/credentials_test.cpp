@@ -67,7 +67,9 @@ TEST_CASE("the threads of a pool share one login") {
 
 TEST_CASE("an expired session is renewed before the request") {
   const ScriptedServer server(with_logins(0, accept));
-  auto client = Client::create(as_user(server.url()));
+  ClientOptions options = as_user(server.url());
+  options.request_ids = false;  // so that each put is one request
+  auto client = Client::create(options);
   CHECK(client->put("k", "v").ok());
   CHECK(client->put("k", "v").ok());
   CHECK(client->token()->text == "t3");

@@ -334,9 +334,11 @@ TEST_CASE("promoting adds the member again as a voter at its current address") {
 TEST_CASE("list follows cursors up to the limit") {
   ScriptedServer server([](const SeenRequest& request) {
     if (request.query.find("cursor=") == std::string::npos) {
-      return json_reply(200, R"({"items":[{"key":"a","value":"MQ==","mod_revision":1},)"
-                             R"({"key_base64":"/w==","value":null,"value_bytes":5000000}],)"
-                             R"("cursor":"c/1"})");
+      Reply first = json_reply(200, R"({"items":[{"key":"a","value":"MQ==","mod_revision":1},)"
+                                    R"({"key_base64":"/w==","value":null,"value_bytes":5000000}],)"
+                                    R"("cursor":"c/1"})");
+      first.headers["X-Kvstore-Revision"] = "9";
+      return first;
     }
     return json_reply(200, R"({"items":[{"key":"z","value":""}],"cursor":"c/2"})");
   });
@@ -344,6 +346,7 @@ TEST_CASE("list follows cursors up to the limit") {
   ListOptions options;
   options.prefix = "p&q";
   options.limit = 3;
+  options.with_large_values = false;
   std::vector<Item> items;
   const auto result = client.list(options, [&](const Item& item) {
     items.push_back(item);
@@ -360,7 +363,8 @@ TEST_CASE("list follows cursors up to the limit") {
   CHECK(items[2].key == "z");
   CHECK_FALSE(items[2].value_omitted);
   CHECK(server.requests()[0].query == "consistency=linearizable&prefix=p%26q&limit=3");
-  CHECK(server.requests()[1].query == "consistency=linearizable&prefix=p%26q&limit=1&cursor=c%2F1");
+  CHECK(server.requests()[1].query ==
+        "consistency=stale&min_revision=9&revision=9&prefix=p%26q&limit=1&cursor=c%2F1");
 }
 
 TEST_CASE("a list without a limit ends with the last page, and a sink can end it earlier") {

@@ -22,6 +22,7 @@ namespace {
 
 // Larger bodies are answered unread, as by a server that enforces a limit.
 constexpr int64_t kBodyBytesMax = int64_t{64} << 20;
+constexpr const char* kRevisionQuery = "start=0&end=0&consistency=linearizable";
 
 using Poco::Net::HTTPServerRequest;
 using Poco::Net::HTTPServerResponse;
@@ -132,6 +133,7 @@ class ScriptedServer::Impl {
     seen.query = without_timeout(target.substr(std::min(mark + 1, target.size())));
     for (const auto& [name, value] : request) seen.headers[Poco::toLower(name)] = value;
     if (read_body) seen.body = kvstore::test::read_stream(request.stream());
+    if (seen.query == kRevisionQuery) return json_reply(200, R"({"items":[]})");
     const std::lock_guard lock(mutex_);
     seen_.push_back(seen);
     return handler_(seen);

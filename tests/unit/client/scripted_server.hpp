@@ -42,6 +42,8 @@ class ScriptedServer {
  public:
   using Handler = std::function<Reply(const SeenRequest&)>;
 
+  // The server itself answers the read with which a client learns the revision, and omits it from
+  // requests().
   // Threads: the handler runs on the server's threads, one call at a time.
   explicit ScriptedServer(Handler handler);
   ~ScriptedServer();

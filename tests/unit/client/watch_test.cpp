@@ -69,10 +69,11 @@ TEST_CASE("a watch resumes on a new connection where the last one ended") {
   std::string queries;
   for (const auto& request : a.requests()) queries += request.path + "?" + request.query + " ";
   CHECK(queries ==
-        "/api/v1/watch?prefix= /api/v1/watch?prefix=&from_revision=6 "
-        "/api/v1/watch?prefix=&from_revision=7 ");
+        "/api/v1/watch?prefix=&heartbeat=3333ms&from_revision=1 "
+        "/api/v1/watch?prefix=&heartbeat=3333ms&from_revision=6 "
+        "/api/v1/watch?prefix=&heartbeat=3333ms&from_revision=7 ");
   CHECK(a.requests()[0].headers.at("accept") == "application/x-ndjson");
-  CHECK(b.requests().back().query == "prefix=&from_revision=8");
+  CHECK(b.requests().back().query == "prefix=&heartbeat=3333ms&from_revision=8");
 }
 
 TEST_CASE("a watch pauses before it reconnects, also after it has received data") {
@@ -102,8 +103,8 @@ TEST_CASE("a response cut in the middle of a line loses and repeats nothing") {
   options.with_prev = true;
   REQUIRE(log.follow(client, options, "4c"));
   CHECK(log.text == "2a 3b 4c");
-  CHECK(server.requests()[0].query == "key=k%2F1&from_revision=2&prev=true");
-  CHECK(server.requests()[1].query == "key=k%2F1&from_revision=3&prev=true");
+  CHECK(server.requests()[0].query == "key=k%2F1&heartbeat=3333ms&from_revision=2&prev=true");
+  CHECK(server.requests()[1].query == "key=k%2F1&heartbeat=3333ms&from_revision=3&prev=true");
 }
 
 TEST_CASE("a value is read from any valid JSON, and only from base64") {
@@ -112,7 +113,9 @@ TEST_CASE("a value is read from any valid JSON, and only from base64") {
       return lines(R"({"type":"put","revision":5,)" + fields + "}\n");
     });
     std::string value;
-    const auto end = connect({server.url()}).watch({}, [&](const Change& change) {
+    WatchOptions options;
+    options.with_large_values = false;
+    const auto end = connect({server.url()}).watch(options, [&](const Change& change) {
       CHECK(change.item.value_bytes == change.item.value.size());
       value = change.item.value + (change.prev ? " after " + change.prev->value : "");
       return false;
@@ -129,6 +132,25 @@ TEST_CASE("a value is read from any valid JSON, and only from base64") {
       {R"("key":"k","value":"dg=")", "malformed_response"},
       {R"("key":"k","value":"dg==)", "malformed_response"}};
   for (const auto& [fields, expected] : cases) CHECK(value_of(fields) == expected);
+}
+
+TEST_CASE("a watch outlasts an outage, unless it has a limit or does not reconnect") {
+  int failures = 0;
+  ScriptedServer server([&](const SeenRequest&) {
+    // The pauses after these exceed the client's timeout.
+    return ++failures % 7 != 0 ? error_reply(503, "unreachable", true, "no") : lines(put(1, "a"));
+  });
+  Client client = connect({server.url()}, 1000);
+  WatchOptions options;
+  CHECK(Log().follow(client, options, "1a"));
+  options.reconnect_timeout = std::chrono::milliseconds(1);
+  CHECK_FALSE(Log().follow(client, options, "1a"));
+  options = {};
+  options.reconnects = false;
+  ScriptedServer down(
+      [](const SeenRequest&) { return error_reply(503, "unreachable", true, "no"); });
+  client = connect({down.url()}, 1000);
+  CHECK_FALSE(Log().follow(client, options, "1a"));
 }
 
 TEST_CASE("a silent server is abandoned for another") {
@@ -226,7 +248,7 @@ TEST_CASE("the command prints changes as lines") {
                               "--prefix", "x/", "--count", "2"});
   CHECK(shown.code == 0);
   CHECK(shown.out == "5  put     a  v\n6  delete  \\xff  (was old)\n");
-  CHECK(server.requests()[0].query == "prefix=x%2F&from_revision=5&prev=true");
+  CHECK(server.requests()[0].query == "prefix=x%2F&heartbeat=1666ms&from_revision=5&prev=true");
   shown =
       test::run_cli({"watch", "a", "--server", server.url(), "--format", "json", "--count", "2"});
   CHECK(

@@ -30,6 +30,7 @@ client::Result<uint64_t> latest_time(const Session& session, size_t server, uint
   options.with_origin = true;
   options.idle_timeout = timeout;
   options.reconnects = false;
+  options.with_large_values = false;
   options.on_progress = [&](uint64_t revision) {
     is_complete = revision >= last;
     if (is_complete || Clock::now() > deadline) cancel.cancel();

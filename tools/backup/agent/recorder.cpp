@@ -129,6 +129,7 @@ Recorder::Failure Recorder::watch(client::Client& watcher, client::Client& reade
   client::WatchOptions options;
   options.with_origin = true;
   options.reconnects = false;
+  options.with_large_values = false;  // record() reads them, which does not count as a stall
   options.on_progress = [this](uint64_t revision) {
     const Lock lock(mutex_);
     if (watch_cancel_.is_cancelled() || is_in_revision_) return;

@@ -19,7 +19,8 @@
 // All servers must belong to one cluster: ClientOptions::cluster, or else the first cluster that
 // responds.  Servers in other clusters execute nothing and are skipped.  If only such servers are
 // reachable, the call fails with kUnreachable, code "wrong_cluster", and the message names both
-// clusters.  Only a planned switch changes the cluster: see "Two sites" in bindings/BEHAVIOR.md.
+// clusters.  Only a planned switch changes the cluster, and a standby does not stand in for its
+// primary: see "Two sites" in bindings/BEHAVIOR.md.
 #pragma once
 
 #include <memory>
@@ -82,13 +83,13 @@ class Client {
   Result<DeleteResult> del(std::string_view key, const Condition& condition = {},
                            const RequestId& request = {});
 
-  // Delivers keys in byte order, page by page.
+  // Delivers the keys of one revision in byte order, page by page.
   Result<ListResult> list(const ListOptions& options, const ItemSink& sink);
-  // Like list(), but streams a single revision, including large values, using bounded memory.  Once
+  // Like list(), but in a single response, and always with large values.  Once
   // an item has been delivered, a lost connection is not retried and results in kUnreachable.
   Result<ListResult> stream(const ListOptions& options, const ItemSink& sink);
   // Returns up to 1,000 items of `range`, without large values.  `cursor` is that of the previous
-  // page.  Set read.revision to get all pages from the same state.
+  // page, and keeps its revision.
   Result<ListPage> list_page(const KeyRange& range, const ReadOptions& read = {},
                              const std::string& cursor = {});
   // Returns the number of keys in `range`, in ListResult::count.
@@ -106,14 +107,14 @@ class Client {
   // Errors:
   // - kCancelled if the token set by limit_calls() is cancelled.
   // - kRefused, code "compacted", if the required history has been compacted.
-  // - kUnreachable if no server is available for options.reconnect_timeout.
+  // - kUnreachable if no server is available for options.reconnect_timeout, if that is set.
   Result<WatchEnd> watch(const WatchOptions& options, const ChangeSink& sink);
   // Creates a lease that keys can be attached to.  `id` must be in 1..2^63-1, or 0 to let the
   // server choose.  Returns kConditionFailed if the id is in use.
   Result<Lease> grant_lease(std::chrono::milliseconds ttl, uint64_t id = 0);
   // The next three calls return kNotFound, code "lease_not_found", if the lease does not exist.
   Result<Lease> keep_alive(uint64_t id);
-  Result<Lease> get_lease(uint64_t id);
+  Result<Lease> get_lease(uint64_t id, std::string_view after_key = {});
   // Revokes the lease and deletes its keys, up to 10,000 or 8 MiB per revision.
   Result<RevokeResult> revoke_lease(uint64_t id);
   // Like revoke_lease(), but also repeats a request without a response.  Use it only if the server
@@ -267,7 +268,7 @@ class Client {
 
  private:
   Result<ListPage> read_page(std::string query, const std::string& cursor);
-  // With ClientOptions::all_rules, reads a value that was too large for its page or stream.
+  // Reads a value that was too large for its page or stream.
   Result<bool> fetch_value(Item* item, uint64_t revision);
   Result<AddResult> admit(std::string_view document);
   Result<CompactResult> discard_history(const char* path, uint64_t revision);

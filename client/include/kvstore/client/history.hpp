@@ -8,7 +8,7 @@
 namespace kvstore::client {
 
 struct HistoryOptions {
-  uint64_t limit = 100;   // 0: no limit
+  uint64_t limit = 0;     // 0: no limit
   uint64_t revision = 0;  // the newest revision to include; 0: the latest
   // The oldest revision to include; 0: all that are retained.  If it has been compacted, the call
   // fails with kRefused, code "compacted".
@@ -16,6 +16,7 @@ struct HistoryOptions {
   bool with_prev = false;  // also deliver the previous item
   bool keys_only = false;
   Consistency consistency = Consistency::kLinearizable;
+  bool with_large_values = true;  // if false, values above 1 MiB are omitted
 };
 
 struct HistoryResult {

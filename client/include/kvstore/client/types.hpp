@@ -80,14 +80,10 @@ struct ClientOptions {
   // With kNearest, background threads measure `servers` at the first read, and at most every 30 s.
   ReadFrom read_from = ReadFrom::kAny;
   std::string zone{};  // where this client runs, for kNearest; empty: unknown
-  // If true, a call keeps trying until its timeout even if no server accepts a connection.
+  // If true, even the first call keeps trying until its timeout if no server accepts a connection.
   bool wait_for_server = false;
   // These replace `token` and `password`.  The client follows their changes.
   std::string token_file{}, password_file{};
-  // Turns on the rules of the other languages' libraries that would change the behaviour of
-  // existing programs.  New programs should set it.  See "Differences in C++" in
-  // bindings/BEHAVIOR.md.
-  bool all_rules = false;
 };
 
 // Response metadata.
@@ -164,7 +160,7 @@ struct DeleteResult {
 struct Item {
   std::string key;
   std::string value;
-  // The value's size, even if the value is omitted.  Lists omit large values.
+  // The value's size, even if the value is omitted.
   uint64_t value_bytes = 0;
   bool value_omitted = false;
   uint64_t create_revision = 0;
@@ -186,10 +182,11 @@ using UpdateFunction =
 
 struct ListOptions {
   std::string prefix;
-  uint64_t limit = 1000;  // 0: no limit
+  uint64_t limit = 0;  // 0: no limit
   bool keys_only = false;
   bool reverse = false;  // descending key order
   ReadOptions read;
+  bool with_large_values = true;  // if false, list() omits values above 1 MiB
 };
 
 // Receives one item.  Return false to stop the listing with kCancelled.
@@ -265,7 +262,7 @@ struct Lease {
   std::chrono::milliseconds ttl{0};
   std::chrono::milliseconds remaining{0};  // by the leader's clock; 0 after grant, keep-alive
   std::vector<std::string> keys;           // set only by get_lease(); at most 1,000
-  bool more_keys = false;
+  bool more_keys = false;                  // pass the last key to get_lease() for the next ones
   ResponseInfo info;
 };
 

@@ -20,25 +20,23 @@ struct WatchOptions {
   bool with_prev = false;  // also deliver the previous item
   bool with_origin =
       false;  // also deliver the time and the user; needs a server with feature level 7
-  // How long to keep reconnecting after data was last received, at least 1 ms.  The first
-  // connection uses ClientOptions::timeout instead.
-  std::chrono::milliseconds reconnect_timeout{60'000};
-  // Switch servers if nothing is received for this long.  Must be at least 1 ms and longer than the
-  // servers' watch_heartbeat_ms.
+  // How long to keep reconnecting after data was last received, at least 1 ms.  By default there is
+  // no limit.  ClientOptions::timeout applies instead until a call of the client has succeeded.
+  std::chrono::milliseconds reconnect_timeout = std::chrono::milliseconds::max();
+  // Switch servers if nothing is received for this long, at least 1 ms.  A shorter
+  // ClientOptions::timeout has the same effect.  The watch asks for heartbeats accordingly.
   std::chrono::milliseconds idle_timeout{45'000};
   // The former names of these two.  Each overrides the current name if it is not at its default.
-  std::chrono::milliseconds patience{60'000};
+  std::chrono::milliseconds patience = std::chrono::milliseconds::max();
   std::chrono::milliseconds silence{45'000};
   // Called periodically with the revision up to which all changes have been delivered.
   std::function<void(uint64_t revision)> on_progress;
   // If false, the watch fails with kUnreachable and the code "disconnected" when a connection that
-  // has delivered data ends.
+  // has delivered data ends.  It does not wait out an outage either.
   bool reconnects = true;
-  // Asks for heartbeats at a third of ClientOptions::timeout, and so leaves a frozen or cut-off
-  // server after that timeout.  ClientOptions::all_rules implies it.
-  bool fails_over_early = false;
   // Gets false when the watch loses the cluster, and true whenever it is known to follow it.
   std::function<void(bool is_connected)> on_connection{};
+  bool with_large_values = true;  // if false, values above 1 MiB are omitted
 };
 
 enum class ChangeKind { kPut, kDelete };
@@ -46,8 +44,8 @@ enum class ChangeKind { kPut, kDelete };
 struct Change {
   ChangeKind kind = ChangeKind::kPut;
   uint64_t revision = 0;
-  Item item;                 // only the key for a delete; values above 1 MiB are omitted
-  std::optional<Item> prev;  // with_prev: the item before the change, if there was one
+  Item item;                 // only the key for a delete
+  std::optional<Item> prev;  // with_prev: the replaced item, without a value above 1 MiB
   bool more = false;         // further changes of the same revision follow
 
   // These are set with with_origin, except for changes from before feature level 7.

@@ -17,7 +17,8 @@ const nameOf = (item) => item.prefix ?? item.key;
 
 /**
  * Loads a page again after each change below its prefix. A long poll instead of a stream keeps
- * the cost at one request a second, however many keys change.
+ * the cost at one request a second, however many keys change. A later page has the revision of its
+ * cursor, and never changes.
  */
 function liveList(query, signal) {
   const state = { page: null, changed: new Set() };
@@ -35,6 +36,15 @@ function liveList(query, signal) {
     const { events } = await get("/watch", { prefix, start, end, from_revision, wait: "25s" },
       { signal }).catch(() => ({ events: [] })); // the next list reports a lasting failure
     return events.map((event) => bytesField(event, "key"));
+  }
+  if (query.cursor) {
+    state.task = action();
+    state.task.run(async () => {
+      state.page = await list(level, signal);
+      redraw();
+      await count(signal);
+    });
+    return state;
   }
   state.task = repeat(signal, 50, async (signal) => {
     const keys = state.page && !state.task.error ? await waitForChange(signal) : [];
@@ -110,7 +120,8 @@ function resultView(prefix, query, state, cursors, turn, expiry) {
   const { page, task } = state;
   if (task.error?.code === "permission_denied") return readableRanges("keys");
   if (!page) {
-    return task.error ? h("div.padded", errorNotice(task.error))
+    const restart = cursors.length > 1 && button(t.previous, () => turn([null]));
+    return task.error ? h("div.padded", errorNotice(task.error), restart)
       : [loading(), state.scanned > 0 && h("p.note", t.scanned(number(state.scanned)))];
   }
   if (page.items.length || cursors.length > 1) {
@@ -170,9 +181,10 @@ export function keysPage({ subject: prefix, query, signal }) {
   turn([null]);
 
   const folder = () => showName(prefix.slice(parentOf(prefix).length)) || t.allKeys;
+  const isLive = () => !query.q && cursors.length === 1;
   const view = () => [
     prefix && breadcrumbs(parentOf(prefix)),
-    pageHead([folder(), !query.q && state.page && liveBadge(!state.task.error)],
+    pageHead([folder(), isLive() && state.page && liveBadge(!state.task.error)],
       state.page && h("a.button", { href: link("watch", prefix, { past: 1 }) }, icon("restore"),
         t.recentChanges),
       folderActions(prefix, task),

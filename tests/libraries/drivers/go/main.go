@@ -28,7 +28,8 @@ type step struct {
 var (
 	ctx = context.Background()
 	kv  = must(kvstore.New(kvstore.Config{
-		Timeout: must(time.ParseDuration(os.Args[1] + "s")), ReadNearest: os.Getenv("KVSTORE_ZONE") != ""}))
+		Timeout: must(time.ParseDuration(os.Args[1] + "s")), ReadNearest: os.Getenv("KVSTORE_ZONE") != "",
+		Consistency: kvstore.Consistency(os.Getenv("KVSTORE_CONSISTENCY"))}))
 	lock    *kvstore.Lock
 	view    *kvstore.View
 	unknown string
