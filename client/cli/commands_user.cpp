@@ -19,6 +19,18 @@ client::Result<std::string> ask_new_password(const std::string& user) {
                        "the two passwords differ"};
 }
 
+// Like run_auth_change(), and also names the service keys that have ended with a password.
+int change_user(const Options& options, client::Client& client, Io& io, const AuthRequest& request,
+                const std::string& outcome) {
+  return run_auth_request(options, client, io, request, [&](const Json& user) {
+    io.out << "OK user " << escape(options.auth.name) << ' ' << outcome << '\n';
+    for (const Json& key : field_objects(user, "revoked_keys")) {
+      io.out << "Revoked service key " << field_text(key, "id") << " of user "
+             << field_text(key, "user") << ", label " << field_text(key, "label") << '\n';
+    }
+  });
+}
+
 // Sends `body` with the new password.
 int put_user(const Options& options, client::Client& client, Io& io, Json body,
              const std::string& outcome) {
@@ -33,8 +45,7 @@ int put_user(const Options& options, client::Client& client, Io& io, Json body,
     body[is_hash ? "password_hash" : "password"] =
         is_hash ? std::string(sdk::trim(*secret)) : *secret;
   }
-  return run_auth_change(options, client, io, {"PUT", auth_path("users", auth.name), body},
-                         "user " + auth.name + " " + outcome);
+  return change_user(options, client, io, {"PUT", auth_path("users", auth.name), body}, outcome);
 }
 
 int run_user_add(const Options& options, client::Client& client, Io& io) {
@@ -42,7 +53,9 @@ int run_user_add(const Options& options, client::Client& client, Io& io) {
 }
 
 int run_user_passwd(const Options& options, client::Client& client, Io& io) {
-  return put_user(options, client, io, {{"exists", true}},
+  Json body{{"exists", true}};
+  if (options.auth.keeps_keys) body["keep_keys"] = true;
+  return put_user(options, client, io, std::move(body),
                   options.auth.no_password ? "has no password" : "has a new password");
 }
 
@@ -67,9 +80,8 @@ int run_user_get(const Options& options, client::Client& client, Io& io) {
 }
 
 int run_user_delete(const Options& options, client::Client& client, Io& io) {
-  const std::string& name = options.auth.name;
-  return run_auth_change(options, client, io, {"DELETE", auth_path("users", name)},
-                         "user " + name + " deleted");
+  return change_user(options, client, io, {"DELETE", auth_path("users", options.auth.name)},
+                     "deleted");
 }
 
 int change_user_role(const Options& options, client::Client& client, Io& io, const char* method) {
@@ -124,8 +136,11 @@ void add_user_commands(CLI::App& app, Options& options) {
   add_command(user, options, "list", run_user_list, "List all users");
   add_named("get", run_user_get, "Show a user");
   add_named("delete", run_user_delete, "Delete a user and the user's service keys");
-  add_password_options(add_named("passwd", run_user_passwd, "Change a password; ends all sessions"),
-                       options.auth);
+  CLI::App& passwd =
+      add_named("passwd", run_user_passwd, "Change a password; ends its sessions and service keys");
+  add_password_options(passwd, options.auth);
+  passwd.add_flag("--keep-keys", options.auth.keeps_keys,
+                  "Keep the service keys that were made with the old password");
   add_auth_name(add_named("grant", run_user_grant, "Give a user a role"), "ROLE", options.auth.role,
                 "The role's name");
   add_auth_name(add_named("revoke", run_user_revoke, "Remove a role from a user"), "ROLE",

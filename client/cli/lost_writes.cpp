@@ -149,6 +149,9 @@ client::Result<bool> save_puts(mirror::Side& primary, mirror::Side& former, cons
   KeyComparison comparison(&primary, lost);
   client::ListOptions all;
   all.limit = 0;
+  // A fenced store serves only stale reads.  Its keys no longer change after this revision.
+  all.read.consistency = client::Consistency::kStale;
+  all.read.min_revision = former.status().head.revision;
   const auto listed = former.cluster().client().stream(all, [&](const client::Item& item) {
     using enum KeyComparison::Key;
     lost->deletions.erase(item.key);  // a compaction may have cut the feed short

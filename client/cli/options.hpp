@@ -45,6 +45,7 @@ struct AuthOptions {
   std::vector<std::string> roles, capabilities;
   std::string new_password_file, password_hash_file;
   bool no_password = false;
+  bool keeps_keys = false;                                // user passwd
   std::map<std::string, std::set<std::string>> prefixes;  // the access to each prefix
   std::map<std::string, std::string> range;               // fields such as "start" and "end"
   std::vector<std::string> access;                        // to `range`

@@ -6,6 +6,7 @@
 #include <kvstore/sdk/text/host_port.hpp>
 
 #include "base/codec.hpp"
+#include "node/identity.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -197,6 +198,11 @@ bool Membership::is_removed(raft::NodeId id) const {
   return std::find(removed_.begin(), removed_.end(), id) != removed_.end();
 }
 
+bool Membership::is_retired_name(const std::string& name) const {
+  return is_removed(provisional_id(name)) && find_name(name) == nullptr &&
+         find_admission(name) == nullptr;
+}
+
 Status Membership::check_address(const std::string& address, const std::string& name) const {
   const MemberInfo* member = find_address(address);
   std::string owner = member != nullptr ? member->name : name;
@@ -263,9 +269,13 @@ void Membership::remove_admission(const std::string& name) {
 }
 
 void Membership::remove(raft::NodeId id) {
+  if (const MemberInfo* member = find(id)) {
+    std::erase(removed_, provisional_id(member->name));
+    removed_.push_back(provisional_id(member->name));
+  }
   std::erase_if(members_, [&](const MemberInfo& m) { return m.id == id; });
   if (!is_removed(id)) removed_.push_back(id);
-  if (removed_.size() > kRemovedMax) removed_.erase(removed_.begin());
+  while (removed_.size() > kRemovedMax) removed_.erase(removed_.begin());
 }
 
 void Membership::add_recovery(const wire::ClusterId& from, const wire::ClusterId& to) {

@@ -42,7 +42,7 @@ class Membership {
   static constexpr size_t kNameBytesMax = 128;
   static constexpr size_t kAddressBytesMax = 255;
   static constexpr size_t kMembersMax = 64;  // members and admissions together
-  // Limit on remembered removed ids; the oldest is forgotten first. A node with a forgotten id can
+  // Limit on retired ids and names; the oldest is forgotten first. A node with a forgotten id can
   // connect again, but has no vote because it is not in the configuration.
   static constexpr size_t kRemovedMax = 1'024;
   static constexpr size_t kRecoveriesMax = 8;
@@ -67,6 +67,8 @@ class Membership {
   const Admission* admission_for(const std::string& name, const std::string& address) const;
   bool is_host_only(raft::NodeId id) const;
   bool is_removed(raft::NodeId id) const;
+  // Returns true if a member of this name was removed, and no member or admission has it now.
+  bool is_retired_name(const std::string& name) const;
 
   // INVALID when the name or address is malformed, CONFLICT when another member or admission has
   // the address.
@@ -85,7 +87,7 @@ class Membership {
   // malformed; NOT_FOUND if there is no such member.
   Status record_move(raft::NodeId id, const std::string& address);
   void remove_admission(const std::string& name);
-  // Removes a member and retires its id.
+  // Removes a member and retires its id and its name.
   void remove(raft::NodeId id);
 
   // The ids that the cluster has had around its recoveries, with the current one last.  Empty if it
@@ -102,7 +104,8 @@ class Membership {
 
   std::vector<MemberInfo> members_;  // sorted by name
   std::vector<Admission> admissions_;
-  std::vector<raft::NodeId> removed_;  // oldest first
+  // Oldest first.  A name is stored as its provisional_id(), which no node has.
+  std::vector<raft::NodeId> removed_;
   std::vector<wire::ClusterId> recoveries_;
 };
 

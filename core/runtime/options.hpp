@@ -69,7 +69,7 @@ struct AuthOptions {
   bool warns_of_open_peers = false;  // once auth is on
   uint64_t hash_cost = 5;
   uint64_t session_ms = 3'600'000;
-  uint64_t stale_ms_max = 600'000;  // 0: no limit
+  uint64_t stale_ms_max = 10'000;  // 0: no limit
 };
 
 struct ReplicaOptions {

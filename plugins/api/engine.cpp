@@ -203,6 +203,14 @@ Task<> read(Call& call, kvs_call caller, kvs_read_options options, OnReader fn, 
 Task<uint64_t> read_revision(Call& call, kvs_call caller, kvs_read_options options) {
   uint64_t revision = 0;
   const auto take = [&](const sdk::Reader& reader) { revision = reader.revision(); };
+  try {
+    co_await read(call, exempted(caller), options, take);
+    co_return revision;
+  } catch (const EngineError& error) {
+    if (error.code != "standby") throw;
+  }
+  // A fenced store refuses after the barrier.  Its revision is still current, unlike its keys.
+  options.consistency = KVS_READ_STALE;
   co_await read(call, exempted(caller), options, take);
   co_return revision;
 }

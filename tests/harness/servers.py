@@ -222,8 +222,10 @@ class Node(Server):
         return sum(values) if values else None
 
     def is_ready(self):
+        """A mirror may fence a node as soon as it has started, so that counts as ready."""
         self.check_running()
-        return self.http("GET", "/readyz")[0] == 200
+        status, body = self.http("GET", "/readyz")
+        return status == 200 or (b'"fenced"' in body and self.http("GET", "/readyz?exclude=fenced")[0] == 200)
 
     def wait_ready(self):
         wait_for(f"{self.name} to be ready", self.is_ready)

@@ -131,6 +131,22 @@ TEST_CASE_FIXTURE(Fixture, "removing frees the name and the address, never the i
   CHECK(membership.admissions().empty());
 }
 
+TEST_CASE("the name of a removed member is retired until it is admitted again") {
+  raft::Configuration configuration = Membership::bootstrap(MemberInfo{{1}, "n1", "a:1"});
+  Membership membership = *Membership::decode(configuration);
+  REQUIRE(membership.admit({"n2", "b:1"}).ok());
+  REQUIRE(membership.bind({{2}, "n2", "b:1"}).ok());
+  membership.remove({2});
+  configuration.context = membership.encode_context();
+  membership = *Membership::decode(configuration);
+  CHECK(membership.is_retired_name("n2"));
+  CHECK_FALSE(membership.is_retired_name("n3"));
+  REQUIRE(membership.admit({"n2", "b:1"}).ok());
+  CHECK_FALSE(membership.is_retired_name("n2"));
+  REQUIRE(membership.bind({{3}, "n2", "b:1"}).ok());
+  CHECK_FALSE(membership.is_retired_name("n2"));
+}
+
 TEST_CASE("the oldest removed id is forgotten at the bound") {
   Membership membership;
   for (uint64_t i = 1; i <= Membership::kRemovedMax; ++i) membership.remove({i});

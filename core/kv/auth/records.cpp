@@ -7,16 +7,17 @@ namespace kvstore::kv::auth {
 namespace {
 
 constexpr uint8_t kFormat = 1;
+constexpr uint8_t kKeyWithMakerFormat = 2;
 
 // Returns a record with its key and the format byte.
-Record begin_record(Bytes prefix, Bytes name) {
-  return {std::string(prefix).append(name), std::string(1, kFormat)};
+Record begin_record(Bytes prefix, Bytes name, uint8_t format = kFormat) {
+  return {std::string(prefix).append(name), std::string(1, static_cast<char>(format))};
 }
 
 // Returns a decoder that is positioned after the format byte.
-Decoder open_record(Bytes value) {
+Decoder open_record(Bytes value, uint8_t format = kFormat) {
   Decoder d(value);
-  if (d.u8() != kFormat || value.size() > kRecordBytesMax) d.fail();
+  if (d.u8() != format || value.size() > kRecordBytesMax) d.fail();
   return d;
 }
 
@@ -79,13 +80,14 @@ Record encode(const Role& role) {
 }
 
 Record encode(const ServiceKey& key) {
-  Record record = begin_record(kServiceKeyPrefix, "");
+  Record record = begin_record(kServiceKeyPrefix, "", key.maker ? kKeyWithMakerFormat : kFormat);
   append_be64(&record.first, key.id);
   Encoder e(&record.second);
   e.varint(key.user);
   e.bytes(key.sha256);
   e.varint(key.expires_ms);
   e.bytes(key.label);
+  if (key.maker) e.varint(*key.maker);
   return record;
 }
 
@@ -141,7 +143,8 @@ Result<Role> decode_role(Bytes key, Bytes value) {
 }
 
 Result<ServiceKey> decode_service_key(Bytes key, Bytes value) {
-  Decoder d = open_record(value);
+  const bool has_maker = Decoder(value).u8() == kKeyWithMakerFormat;
+  Decoder d = open_record(value, has_maker ? kKeyWithMakerFormat : kFormat);
   const std::string id = name_after(kServiceKeyPrefix, key, &d);
   ServiceKey out;
   out.id = id.size() == sizeof(uint64_t) ? read_be64(id.data()) : 0;
@@ -149,6 +152,7 @@ Result<ServiceKey> decode_service_key(Bytes key, Bytes value) {
   out.sha256 = d.bytes();
   out.expires_ms = d.varint();
   out.label = d.bytes();
+  if (has_maker) out.maker = d.varint();
   if (!d.done() || out.id == 0 || out.user == 0)
     return corrupt("the record of a service key is malformed");
   return out;

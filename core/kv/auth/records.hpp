@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -90,6 +91,9 @@ struct ServiceKey {
   std::string sha256;       // of the key's text
   uint64_t expires_ms = 0;  // Unix time; 0: never
   std::string label;
+  // The user whose password made it, also through a session or another key; 0: none.  Unknown for
+  // a key from before kRevocationLevel.
+  std::optional<uint64_t> maker = {};
   bool operator==(const ServiceKey&) const = default;
 };
 

@@ -26,6 +26,8 @@ Status Standby::check(const Command& command) const {
   bool is_allowed = true;
   if (const auto* txn = std::get_if<Txn>(&command)) {
     for_each_op(*txn, [&](const Op& op) { is_allowed = is_allowed && !traits_of(op.kind).writes; });
+    if (is_allowed && parts_.batch.feature_level() >= kFencedReadsLevel)
+      return state_->check_readable();
   } else if (const auto* change = std::get_if<auth::Change>(&command)) {
     is_allowed = state_->peer.own_rules || is_local_rules_change(*parts_.rules, *change);
   } else if (std::holds_alternative<NamespaceChange>(command)) {

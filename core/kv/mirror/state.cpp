@@ -76,6 +76,17 @@ Status MirrorState::check_writable() const {
           Reason::kStandby};
 }
 
+Status MirrorState::check_readable() const {
+  const bool has_rejoined =
+      role == MirrorRole::kCopying && handover.revision != 0 && !has_data_of_peer();
+  if (role != MirrorRole::kFenced && !has_rejoined) return Status();
+  return {Code::kUnsupported,
+          fmt::format("this cluster was replaced, and its keys are outdated: use the primary {} "
+                      "{}, or ask for a stale read",
+                      peer.upstream.empty() ? "at" : "upstream of", peer.address),
+          Reason::kStandby};
+}
+
 Strings MirrorState::predecessors() const {
   if (promotion != Promotion::kSwitch) return {};
   Strings ids{peer.id};

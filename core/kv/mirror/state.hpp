@@ -40,6 +40,9 @@ constexpr Timeline::Cause cause_of(Promotion promotion) {
 }
 static_assert(cause_of(Promotion::kDetach) == Timeline::Cause::kDetach);
 
+// The feature level from which a transaction that only reads is subject to check_readable().
+inline constexpr uint32_t kFencedReadsLevel = 20;
+
 inline constexpr uint64_t kMirrorPrefixesMax = 64;
 inline constexpr uint64_t kMirrorChainMax = 16;
 inline constexpr uint64_t kMirrorTextBytesMax = 4096;  // for each string of a MirrorState
@@ -119,6 +122,9 @@ struct MirrorState {
   uint64_t lag_ms(uint64_t unix_time_ms) const;
   // Returns the error for a client's write, or OK for a primary.
   Status check_writable() const;
+  // Returns the error for a read that does not ask for stale data.  It is OK unless the store is
+  // fenced, or has rejoined and still has its old keys.
+  Status check_readable() const;
   // Returns the cluster ids of the former primaries whose history this primary continues through
   // planned switches alone: that of `epoch` - 1, that of `epoch` - 2, and so on.
   Strings predecessors() const;

@@ -199,6 +199,31 @@ Result<Document> auth_logout(VerbCall* call) {
   return Document{{"name", user.name}};
 }
 
+// A key of unknown origin may have been made with its own user's password.
+uint64_t maker_of(const ServiceKey& key) {
+  return key.maker.value_or(key.user);
+}
+
+// Returns ServiceKey::maker for a key that the caller creates.
+std::optional<uint64_t> maker_of_new_key(const VerbCall& call) {
+  if (call.inputs.feature_level < kv::kRevocationLevel) return std::nullopt;
+  const kv::auth::Caller& credential = call.inputs.credential;
+  if (const ServiceKey* key = call.rules.service_key(credential.service_key)) return maker_of(*key);
+  return credential.generation != 0 ? credential.user : 0;
+}
+
+// Returns true if the key ends with the user's password, because a thief of that may have made it.
+bool ends_with_password(const VerbCall& call, const ServiceKey& key, const User& user) {
+  return call.inputs.feature_level >= kv::kRevocationLevel && !user.password_hash.empty() &&
+         maker_of(key) == user.number;
+}
+
+// Lists the key in the response, because the caller has not named it.
+void revoke_key(const ServiceKey& key, VerbCall* call, Document* response) {
+  call->erase(key);
+  (*response)["revoked_keys"].push_back(key_document(call->rules, key));
+}
+
 // Returns the new hash, which is empty to remove the password.
 std::optional<std::string> take_new_hash(VerbCall* call) {
   Arguments& arguments = call->arguments;
@@ -214,6 +239,7 @@ std::optional<std::string> take_new_hash(VerbCall* call) {
 Result<Document> user_put(VerbCall* call) {
   const std::string name = call->arguments.name("name");
   const std::optional<std::string> hash = take_new_hash(call);
+  const bool keeps_keys = call->arguments.boolean("keep_keys").value_or(false);
   const auto roles = call->arguments.texts("roles");
   const std::optional<bool> exists = call->arguments.boolean("exists");
   if (Status s = call->arguments.finish(); !s.ok()) return s;
@@ -231,7 +257,12 @@ Result<Document> user_put(VerbCall* call) {
     if (role == nullptr) return no_such_role(role_name.substr(0, kv::auth::kNameBytesMax));
     user.roles.push_back(role->number);
   }
-  return with_created(old == nullptr, store_user(std::move(user), call));
+  Result<Document> out = with_created(old == nullptr, store_user(std::move(user), call));
+  if (!out || !hash || old == nullptr || keeps_keys) return out;
+  for (const auto& [id, key] : call->rules.service_keys()) {
+    if (ends_with_password(*call, *key, *old)) revoke_key(*key, call, &*out);
+  }
+  return out;
 }
 
 Result<Document> user_get(VerbCall* call) {
@@ -252,10 +283,14 @@ Result<Document> user_delete(VerbCall* call) {
   const Result<User> user = named_user(call);
   if (!user) return user.status();
   call->erase(*user);
+  Document out = {{"name", user->name}, {"deleted", true}};
   for (const auto& [id, key] : call->rules.service_keys()) {
-    if (key->user == user->number) call->erase(*key);
+    if (key->user == user->number)
+      call->erase(*key);
+    else if (ends_with_password(*call, *key, *user))
+      revoke_key(*key, call, &out);
   }
-  return Document{{"name", user->name}, {"deleted", true}};
+  return out;
 }
 
 Result<Document> user_grant(VerbCall* call) {
@@ -377,8 +412,12 @@ Result<Document> key_create(VerbCall* call) {
   }
   if (count >= kv::auth::kUserServiceKeysMax)
     return above_limit("a user", kv::auth::kUserServiceKeysMax, "service keys");
-  const ServiceKey key{inputs.key_id, (*user)->number, inputs.key_sha256,
-                       ttl_ms == 0 ? 0 : inputs.now_ms + ttl_ms, label};
+  const ServiceKey key{inputs.key_id,
+                       (*user)->number,
+                       inputs.key_sha256,
+                       ttl_ms == 0 ? 0 : inputs.now_ms + ttl_ms,
+                       label,
+                       maker_of_new_key(*call)};
   call->put(key);
   Document out = key_document(call->rules, key);
   out["key"] = inputs.key_text;

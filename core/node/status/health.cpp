@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/log.hpp"
+#include "kv/mirror/state.hpp"
 #include "node/json_bytes.hpp"
 
 namespace kvstore::node {
@@ -54,6 +55,8 @@ void Health::check(ControlPtr control) const {
                               "old copy of its disk?) and does not count toward a quorum: " +
                                   ctx_.supervisor().advice().reverted
                             : "");
+  if (const auto& role = ctx_.applied().mirror; role && !role->check_readable().ok())
+    report("fenced", role->check_readable().message());
   const std::string no_space = alarm_message(ctx_.applied().alarms, kv::Alarm::Kind::kNoSpace);
   report("space", reserve_.space_low() ? reserve_.shortage() : no_space);
   // A node that is low on space still serves reads and deletes, so it stays ready.

@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/codec.hpp"
+#include "base/log.hpp"
 #include "kv/commands/command_codec.hpp"
 #include "kv/commands/validate.hpp"
 #include "node/auth/verbs.hpp"
@@ -54,6 +55,14 @@ bool are_all_on_loopback(const std::string& status_json) {
     const auto address = sdk::parse_host_port(member.value("address", ""));
     return address && address->is_loopback();
   });
+}
+
+// etcd's API has no place for them in its response.
+void log_revoked_keys(const std::string& response_json) {
+  const auto response = sdk::parse_json<nlohmann::json>(response_json);
+  if (!response.contains("revoked_keys")) return;
+  KVS_LOG(kWarn, "auth", "revoked the service keys that the password of {} may have made: {}",
+          response["name"].dump(), response["revoked_keys"].dump());
 }
 
 }  // namespace
@@ -194,6 +203,8 @@ void AuthVerbs::execute(const JobPtr& job, const kv::auth::Rules& rules, bool tu
   const Control& control = *job->control;
   auth::VerbInputs inputs = verb_inputs(*gate_, rules);
   inputs.password_hash = job->password_hash;
+  inputs.feature_level = gate_->parts().machine->feature_level();
+  inputs.credential = job->verdict.caller;
   if (control.verb == "auth.key.create") {
     inputs.key_id = 1 + read_be64(secure_random(8).data()) % kKeyIdMax;
     inputs.key_text = make_service_key(inputs.key_id, inputs.secret);
@@ -216,6 +227,7 @@ void AuthVerbs::execute(const JobPtr& job, const kv::auth::Rules& rules, bool tu
                  control.may_forward, [this, job, json = std::move(result->json)](Status status) {
                    const bool in_time = gate_->parts().clock->now_ms() < job->control->deadline_ms;
                    if (status.reason() == Reason::kRulesChanged && in_time) return begin(job);
+                   if (status.ok()) log_revoked_keys(json);
                    finish(job, status, json);
                  });
 }

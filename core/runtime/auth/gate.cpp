@@ -6,7 +6,10 @@
 
 #include <fmt/format.h>
 
+#include "kv/commands/txn_tree.hpp"
+#include "kv/mirror/state.hpp"
 #include "node/auth/verbs.hpp"
+#include "node/verb_table.hpp"
 #include "plugin/slice.hpp"
 
 namespace kvstore::node::runtime {
@@ -37,6 +40,33 @@ Status no_administrator(const AuthOptions& options) {
             "this node does not have the keyspace's access rules yet: try again"};
   return {Code::kUnreachable,
           "auth.required is set, and this node does not have the access rules yet: try again"};
+}
+
+// The user root cannot be deleted, but its service keys can.
+bool is_root_without_key(const kv::auth::Rules& rules, const kv::auth::Caller& caller) {
+  const kv::auth::User* user = rules.user(caller.user);
+  return user != nullptr && user->name == kv::auth::kRootName && caller.service_key == 0;
+}
+
+// Returns true for the requests that a copy serves however old its source's rules are.
+bool is_served_without_mirror(const kv::MirrorState& copy, const kv::auth::Rules& rules,
+                              const kv::auth::Caller& caller, const Access& access) {
+  if (access.diagnostic || access.early || access.login || access.action == "mirror.status")
+    return true;
+  // The state machine refuses a write, and that error leads its client to the primary.
+  bool writes = access.writes || verb_named(access.action).audit == Verb::Audit::kWrite;
+  if (access.txn != nullptr)
+    kv::for_each_op(*access.txn,
+                    [&](const kv::Op& op) { writes |= kv::traits_of(op.kind).writes; });
+  // A standby has its own password for root.
+  if (writes || is_root_without_key(rules, caller)) return true;
+  const kv::auth::User* user = rules.user(caller.user);
+  if (user == nullptr) return false;
+  // Only a fenced store has its last writes, so they must be saved from there.
+  if (copy.role == kv::MirrorRole::kFenced && rules.check(*user, kv::auth::Need::kBackup, {}).ok())
+    return true;
+  // The verbs of an administrator resume the mirror, or promote the copy.
+  return access.arguments != nullptr && rules.is_root(*user);
 }
 
 }  // namespace
@@ -116,8 +146,9 @@ Verdict Gate::judge(const kvs_call& call, const Access& access, bool after_barri
   }
   if (rules.mode() != kv::auth::Mode::kOff || call.credential.len != 0 || call.principal.len != 0)
     judge_user(rules, call, access, &verdict);
-  if (access.local_state && verdict.status.ok() && !after_barrier) {
-    verdict.status = check_fresh(rules);
+  if (after_barrier) verdict.confirmed_ms = parts_.clock->now_ms();
+  if (verdict.status.ok()) {
+    verdict.status = check_age(rules, verdict, access);
     verdict.pending = verdict.pending || !verdict.status.ok();
   }
   return verdict;
@@ -164,14 +195,41 @@ bool Gate::needs_catch_up(const kv::auth::Rules& rules, const Access& access) {
   return !access.diagnostic && !access.early;
 }
 
-Status Gate::check_fresh(const kv::auth::Rules& rules) const {
-  if (rules.mode() != kv::auth::Mode::kOn || options_.stale_ms_max == 0) return Status();
-  if (is_fresh(options_.stale_ms_max)) return Status();
+Status Gate::check_age(const kv::auth::Rules& rules, const Verdict& verdict,
+                       const Access& access) const {
+  const uint64_t age_ms_max = options_.stale_ms_max;
+  if (age_ms_max == 0) return Status();
+  if (access.local_state && may_miss_changes(rules, verdict)) {
+    return {Code::kUnreachable,
+            fmt::format("this node's access rules may be more than {} ms old: use another node or "
+                        "root's certificate, or restart this one with auth.stale_ms_max=0",
+                        age_ms_max),
+            Reason::kTooStale};
+  }
+  if (rules.mode() != kv::auth::Mode::kOn) return Status();
+  const kv::MirrorStatePtr copy = parts_.machine->role();
+  if (!copy || copy->is_primary() || copy->peer.own_rules) return Status();
+  // The source's rules arrive with the base.
+  const bool is_current =
+      copy->role != kv::MirrorRole::kCopying && copy->lag_ms(parts_.clock->wall_ms()) <= age_ms_max;
+  if (is_current || is_served_without_mirror(*copy, rules, verdict.caller, access)) return Status();
   return {Code::kUnreachable,
-          fmt::format("this node's access rules may be more than {} ms old: use another node, or "
-                      "restart this one with auth.stale_ms_max=0",
-                      options_.stale_ms_max),
+          fmt::format("this cluster's copy of the access rules may be more than {} ms old: use the "
+                      "primary, or root's password or certificate, and see 'mirror status'",
+                      age_ms_max),
           Reason::kTooStale};
+}
+
+// Returns true if the cluster may have revoked the caller's access too long ago.
+bool Gate::may_miss_changes(const kv::auth::Rules& rules, const Verdict& verdict) const {
+  // Once root exists, a single change turns auth on.  A crash can also undo applied changes.
+  const bool may_be_on = rules.user(kv::auth::kRootName) != nullptr ||
+                         parts_.machine->applied_index() < rules_change_index_;
+  if (!may_be_on || is_fresh(options_.stale_ms_max)) return false;
+  // No change of the rules revokes root's certificate.
+  if (verdict.caller.generation == 0 && is_root_without_key(rules, verdict.caller)) return false;
+  return verdict.confirmed_ms == 0 ||
+         parts_.clock->now_ms() > verdict.confirmed_ms + options_.stale_ms_max;
 }
 
 void Gate::check_rate(RequestMeter& meter, Verdict* verdict) const {
@@ -187,6 +245,8 @@ void Gate::count(const Verdict& verdict) const {
 
 Status Gate::recheck(const kv::auth::Rules& rules, Verdict* verdict, const Access& access) const {
   if (awaits_administrator(rules)) return no_administrator(options_);
+  if (Status s = access.local_state ? check_age(rules, *verdict, access) : Status(); !s.ok())
+    return s;
   if (rules.mode() == kv::auth::Mode::kOff) return Status();
   if (rules.mode() == kv::auth::Mode::kObserve && !verdict->would_refuse.ok()) return Status();
   const Result<const kv::auth::User*> user = rules.authenticate(verdict->caller);

@@ -102,6 +102,10 @@ class Gate {
   }
   // Uses rules that are at least as new as `view`.
   Status recheck(kv::View* view, Verdict* verdict, const Access& access) const;
+  // Returns UNREACHABLE if the rules may be too old for an open read.  See auth.stale_ms_max.
+  Status recheck_age(const Verdict& verdict) const {
+    return check_age(*thread_rules(), verdict, {.local_state = true});
+  }
 
   // ---- State of the node
 
@@ -113,6 +117,8 @@ class Gate {
   bool awaits_administrator(const kv::auth::Rules& rules) const;
   FirstCatchUp& first_catch_up() { return first_catch_up_; }
   bool catching_up() const { return first_catch_up_.is_pending(); }
+  // The log has a change of the rules at this index.  Call it before the first request.
+  void expect_rules_change(uint64_t index) { rules_change_index_ = index; }
   // See LocalReads::fresh_ms.
   void set_fresh_ms(uint64_t fresh_ms);
   // Returns true if the state has all writes that are older than this.
@@ -167,7 +173,9 @@ class Gate {
                   Verdict* verdict);
   static bool needs_catch_up(const kv::auth::Rules& rules, const Access& access);
   void caught_up(uint64_t fresh_ms);
-  Status check_fresh(const kv::auth::Rules& rules) const;
+  Status check_age(const kv::auth::Rules& rules, const Verdict& verdict,
+                   const Access& access) const;
+  bool may_miss_changes(const kv::auth::Rules& rules, const Verdict& verdict) const;
   static Queue queue_of(const kvs_call& call, const Verdict& verdict);
   void overflow(Queue queue, Verdict* verdict) const;
   void wait(const WaitingPtr& waiting);
@@ -182,6 +190,7 @@ class Gate {
   const AuthMetrics metrics_;
   Authenticator authenticator_;
   FirstCatchUp first_catch_up_;
+  uint64_t rules_change_index_ = 0;
   alignas(64) std::atomic<uint64_t> fresh_ms_{0};  // changes often, unlike the members above
   TaskQueue worker_{parts_.pool};
 };

@@ -36,6 +36,7 @@ struct Verdict {
   Status status;  // OK: the request may run
   uint64_t retry_after_ms = 0;
   uint64_t extra_ms = 0;  // the wait for a hash, which does not count against a default deadline
+  uint64_t confirmed_ms = 0;  // when a read barrier showed that the rules were current; 0: never
 
   // The authenticated user, also if the request is denied.
   kv::auth::Caller caller;

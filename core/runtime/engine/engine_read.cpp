@@ -7,6 +7,7 @@
 
 #include <fmt/format.h>
 
+#include "kv/mirror/state.hpp"
 #include "kv/range.hpp"
 #include "kv/read/reader.hpp"
 #include "plugin/slice.hpp"
@@ -149,7 +150,8 @@ void finish_audit(const kvs_reader* r, const AuditRecord& audit) {
 }
 
 // Opens the view, and checks the access against rules that are at least as new.
-Status begin_read(kvs_reader* r, const Access& access) {
+Status begin_read(kvs_reader* r, Access access) {
+  access.local_state = true;  // a reader can stay open long after its barrier
   if (r->audit.is_full()) finish_audit(r, std::exchange(r->audit, r->audit.fork()));
   Status status = open_view(r);
   if (status.ok()) status = r->engine->gate().recheck(r->view.get(), &r->verdict, access);
@@ -185,8 +187,15 @@ Status check_revision(const Engine& engine, uint64_t wanted) {
   return kv::resolve_revision({machine.revision(), machine.compacted_revision()}, wanted).status();
 }
 
+// A quorum of a fenced store cannot confirm that a value is current.
+Status check_not_fenced(const Engine& engine, const kvs_read_options& options) {
+  if (options.consistency == KVS_READ_STALE) return Status();
+  const kv::MirrorStatePtr role = engine.parts().machine->role();
+  return role ? role->check_readable() : Status();
+}
+
 // Returns null if too many readers are open.
-kvs_reader* make_reader(Engine* engine, uint64_t wanted, const Verdict& verdict,
+kvs_reader* make_reader(Engine* engine, const kvs_read_options& options, const Verdict& verdict,
                         const AuditRecord& audit, const MeterPtr& meter) {
   Budget::Claim claim;
   if (!engine->readers().try_acquire(0, verdict.limited_user, &claim)) return nullptr;
@@ -195,19 +204,23 @@ kvs_reader* make_reader(Engine* engine, uint64_t wanted, const Verdict& verdict,
   reader->audit = audit;
   reader->meter = meter;
   reader->verdict = verdict;
+  if (options.consistency != KVS_READ_STALE)
+    reader->verdict.confirmed_ms = engine->parts().clock->now_ms();
   reader->owner = engine->parts().owner.lock();
   reader->engine = engine;
-  reader->wanted = wanted;
+  reader->wanted = options.revision;
   return reader;
 }
 
-void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint64_t wanted,
-                   Verdict* verdict, const AuditRecord& audit, const MeterPtr& meter,
-                   kvs_read_done done, void* user) {
+void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome,
+                   const kvs_read_options& options, Verdict* verdict, const AuditRecord& audit,
+                   const MeterPtr& meter, kvs_read_done done, void* user) {
   meter->end_phase(&RequestCost::consensus_ns);
   Engine& engine = frontend->engine();
   // The node may have applied newer rules while the read was waiting.
   if (outcome.code == Code::kOk) verdict->status = engine.gate().recheck(verdict, {});
+  if (outcome.code == Code::kOk && verdict->status.ok())
+    verdict->status = check_not_fenced(engine, options);
   if (!verdict->status.ok()) {
     const RefusalResult refusal(*verdict);
     audit.finish(*refusal.get());
@@ -218,11 +231,11 @@ void complete_read(Engine::Frontend* frontend, const ReadOutcome& outcome, uint6
   std::string message = outcome.message;
   kvs_reader* reader = nullptr;
   if (code == Code::kOk) {
-    Status readable = check_revision(engine, wanted);
+    Status readable = check_revision(engine, options.revision);
     code = readable.code();
     message = readable.message();
   }
-  if (code == Code::kOk) reader = make_reader(&engine, wanted, *verdict, audit, meter);
+  if (code == Code::kOk) reader = make_reader(&engine, options, *verdict, audit, meter);
   if (code == Code::kOk && reader == nullptr) {
     code = Code::kBusy;
     message = "too many reads are open";
@@ -257,9 +270,10 @@ struct ReadRequest {
 
   Status start(const Verdict& verdict) {
     Engine& engine = frontend->engine();
-    if (!verdict.deferred && engine.can_read_locally(options)) {
+    if (!verdict.deferred && engine.can_read_locally(options) &&
+        check_not_fenced(engine, options).ok()) {
       if (Status s = check_revision(engine, options.revision); !s.ok()) return s;
-      *now = make_reader(&engine, options.revision, verdict, audit, meter);
+      *now = make_reader(&engine, options, verdict, audit, meter);
       return *now != nullptr ? Status() : Status(Code::kBusy, "too many reads are open");
     }
     if (!engine.reads().try_acquire(0, verdict.limited_user, &claim))
@@ -274,7 +288,7 @@ struct ReadRequest {
     read->done = Completion<ReadOutcome>([owner = engine.parts().owner.lock(), r = *this,
                                           v = verdict](ReadOutcome&& outcome) mutable {
       r.frontend->engine().reads().release(0);
-      complete_read(r.frontend, outcome, r.options.revision, &v, r.audit, r.meter, r.done, r.user);
+      complete_read(r.frontend, outcome, r.options, &v, r.audit, r.meter, r.done, r.user);
     });
     engine.parts().raft_thread->read(std::move(read), may_defer(flags, verdict));
     return Status();

@@ -253,6 +253,7 @@ void WatchService::run() {
     const uint64_t now = now_ms();
     if (now < progress_due_ms_) continue;
     progress_due_ms_ = now + kProgressMs;
+    end_unconfirmed_watches();
     hub_.report_progress();
     report_load();
   }
@@ -384,6 +385,14 @@ void WatchService::end_refused_watches() {
   for (const auto& [id, watch] : open_) {
     if (watch->watcher == nullptr || watch->ended) continue;
     if (Status allowed = check_access(watch); !allowed.ok()) hub_.end(watch->watcher, allowed);
+  }
+}
+
+// A revocation cannot arrive while the node is cut off, or while a standby has no mirror.
+void WatchService::end_unconfirmed_watches() {
+  for (const auto& [id, watch] : open_) {
+    if (watch->watcher == nullptr || watch->ended) continue;
+    if (Status s = gate_->recheck_age(watch->verdict); !s.ok()) hub_.end(watch->watcher, s);
   }
 }
 

@@ -94,6 +94,7 @@ class WatchService {
   // Returns false if changes up to `last` must not be delivered. Then it ends the watch.
   bool may_deliver(kvs_watch* watch, uint64_t first, uint64_t last);
   void end_refused_watches();
+  void end_unconfirmed_watches();
   void report_usage(kvs_watch* watch);
   void report_load();
   bool step();

@@ -1,7 +1,11 @@
 #include "runtime/peers/peer_authenticator.hpp"
 
+#include <algorithm>
+#include <map>
+#include <mutex>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include <fmt/format.h>
 
@@ -27,11 +31,38 @@ Status refuse_peer(const plugin::Metric& counter, std::string message) {
 
 }  // namespace
 
+// The members that other members know.  A lagging node may have missed that a name was added again,
+// and may need that member as its leader.
+class PeerAuthenticator::Witnesses {
+ public:
+  void record(const wire::Handshake& member, const Membership& membership) {
+    const std::lock_guard lock(mutex_);
+    lists_[member.node] = member.members;
+    std::erase_if(lists_,
+                  [&](const auto& list) { return membership.find({list.first}) == nullptr; });
+  }
+
+  bool vouch_for(const wire::Handshake& peer, const Membership& membership) {
+    const std::lock_guard lock(mutex_);
+    const auto is_peer = [&](const wire::HandshakeMember& listed) {
+      return listed.id == peer.node && listed.name == peer.name;
+    };
+    return std::ranges::any_of(lists_, [&](const auto& list) {
+      return membership.find({list.first}) != nullptr && std::ranges::any_of(list.second, is_peer);
+    });
+  }
+
+ private:
+  std::mutex mutex_;
+  std::map<uint64_t, std::vector<wire::HandshakeMember>> lists_;  // by the id of their sender
+};
+
 PeerAuthenticator::PeerAuthenticator(bool required, const kvs_metrics* metrics)
     : required_(required),
       no_certificate_(refusal_counter(metrics, "no_certificate")),
       wrong_name_(refusal_counter(metrics, "wrong_name")),
-      wrong_id_(refusal_counter(metrics, "wrong_id")) {}
+      wrong_id_(refusal_counter(metrics, "wrong_id")),
+      witnesses_(std::make_shared<Witnesses>()) {}
 
 Result<wire::Handshake> PeerAuthenticator::authenticate(const kvs_handshake& handshake,
                                                         const std::string& self,
@@ -67,6 +98,17 @@ Result<wire::Handshake> PeerAuthenticator::authenticate(const kvs_handshake& han
                        fmt::format("'{}' presented the id {:016x}, which belongs to '{}': start it "
                                    "with its own data directory",
                                    remote->name, remote->node, owner->name));
+  }
+  if (owner != nullptr) witnesses_->record(*remote, membership);
+  // validate_handshake() refuses a removed id, and a node without a cluster until it is admitted.
+  const bool claims_new_id =
+      remote->cluster != wire::ClusterId{} && !membership.is_removed({remote->node});
+  if (claims_new_id && membership.is_retired_name(remote->name) &&
+      !witnesses_->vouch_for(*remote, membership)) {
+    return refuse_peer(wrong_name_,
+                       fmt::format("the certificate of '{}' belongs to a former member: empty its "
+                                   "data directory and add it again",
+                                   remote->name));
   }
   return remote;
 }

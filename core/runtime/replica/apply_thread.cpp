@@ -152,9 +152,14 @@ Status ApplyThread::apply_group(std::span<ApplyBatch*> group) {
   for (const ApplyBatch* batch : group) {
     for (const raft::Entry& e : batch->entries) entries_.push_back(to_kv(e));
   }
-  if (Status s = apply_entries(); !s.ok()) {
+  const auto is_auth_on = [this] { return machine_->rules()->mode() == kv::auth::Mode::kOn; };
+  const bool was_open = !is_auth_on();
+  Status status = apply_entries();
+  // A crash must not open the node again: without a quorum, it would not repeat these entries.
+  if (status.ok() && was_open && is_auth_on()) status = sync_now().status();
+  if (!status.ok()) {
     for (ApplyBatch* batch : group) abandon(batch);
-    return s;
+    return status;
   }
   KVS_ASSERT(results_.size() == entries_.size());
   const uint64_t apply_ns = boot_time_ns() - begin_ns;

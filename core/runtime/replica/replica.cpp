@@ -61,7 +61,10 @@ Status Replica::start(const Role& role) {
   if (role.link != nullptr) role.link->prepare(&start);
   if (Status s = start_log(start.identity.id); !s.ok()) return s;
   if (Status s = recover_node(&start, role.salvages); !s.ok()) return s;
+  const Result<uint64_t> rules_change = find_rules_change(log_store_, machine_->applied_index());
+  if (!rules_change) return rules_change.status();
   build_workers(start.identity.id, role);
+  engine_->gate().expect_rules_change(*rules_change);
   start.applied = AppliedReport::of(machine_.get());
   TransportPort* const peers = role.link != nullptr ? role.link : process_.peers;
   const Ports ports{process_.clock,   &raft_thread_, log_thread_.get(), apply_thread_.get(), peers,

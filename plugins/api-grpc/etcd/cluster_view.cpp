@@ -83,7 +83,7 @@ Task<ClusterView> view_cluster_openly(Call& call) {
 }
 
 Task<ClusterView> view_cluster_linearizably(Call& call) {
-  co_await await_readable(call, KVS_READ_LINEARIZABLE);
+  co_await api::read_revision(call, engine_call(call), read_options(KVS_READ_LINEARIZABLE));
   ClusterView view = co_await view_cluster(call);
   co_return std::move(view);
 }

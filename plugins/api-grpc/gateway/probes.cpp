@@ -88,6 +88,8 @@ Task<> run_checks(Call& call, bool needs_quorum, Problems* out) {
   if (!needs_quorum) co_return;
   if (fails("leader")) {
     out->linearizable_read = "RAFT NO LEADER";
+  } else if (fails("fenced")) {
+    out->linearizable_read = "FENCED";
   } else if (checks.contains("leader")) {
     co_await read_linearizably(call);
   } else if (report.at("status") == "unavailable") {  // a host-only node has nothing to read

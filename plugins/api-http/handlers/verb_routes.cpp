@@ -303,7 +303,7 @@ const VerbRoute kVerbRoutes[] = {
     {"GET", "/api/v1/auth/users", "user_list", "auth.user.list"},
     {"GET", "/api/v1/auth/users/{name}", "user_get", "auth.user.get", {.prepare = take_name}},
     {"PUT", "/api/v1/auth/users/{name}", "user_put", "auth.user.put",
-     {.body = {"password", "password_hash", "roles", "exists"}, .prepare = take_name}},
+     {.body = {"password", "password_hash", "keep_keys", "roles", "exists"}, .prepare = take_name}},
     {"DELETE", "/api/v1/auth/users/{name}", "user_delete", "auth.user.delete",
      {.prepare = take_name}},
     {"PUT", "/api/v1/auth/users/{name}/roles/{role}", "user_grant", "auth.user.grant",

@@ -90,7 +90,10 @@ TEST_CASE("only a primary accepts writes") {
     }
     Txn read = put_once("id", 2);
     read.then_ops = {get("k")};
-    CHECK(pair.b.run(read).ops.at(0).count == 1);
+    if (role == kFenced)
+      CHECK(pair.b.refusal(read).reason == Reason::kStandby);
+    else
+      CHECK(pair.b.run(read).ops.at(0).count == 1);
     CHECK(pair.b.head().requests == 0);
   }
 }

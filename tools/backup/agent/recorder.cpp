@@ -24,7 +24,9 @@ constexpr const char* kCompacted =
 std::optional<client::Error> read_large_value(client::Client& client, const client::Change& change,
                                               std::string* value) {
   client::ReadOptions options;
-  options.revision = change.revision;
+  // Every node has the same value at a revision, and a fenced store serves only stale reads.
+  options.consistency = client::Consistency::kStale;
+  options.revision = options.min_revision = change.revision;
   value->reserve(change.item.value_bytes);
   const auto got = client.get(change.item.key, options, [&](uint64_t offset, Bytes bytes) {
     value->resize(offset);

@@ -1,11 +1,31 @@
 #include "backup/agent/session.hpp"
 
+#include "common/cluster.hpp"
+
 namespace kvstore::backup {
+namespace {
+
+// A fenced store refuses the read, but its status is linearizable too.  No agent holds a key there.
+client::Result<client::TxnResult> read_fenced_head(client::Client& client) {
+  client::Result<std::string> text = client.mirror_json("", {});
+  if (!text) return text.error();
+  kv::MirrorStatus status;
+  client::TxnResult head;
+  if (kv::parse_document<nlohmann::json>(std::move(*text), kv::UnknownFields::kIgnore, &status)
+          .ok())
+    head.results.emplace_back();
+  head.revision = status.head.revision;
+  head.info.cluster = status.cluster_id;
+  return head;
+}
+
+}  // namespace
 
 client::Result<client::TxnResult> read_current(client::Client& client, const std::string& key) {
   client::Txn txn;
   txn.then_ops = {client::Operation::get(key)};
   auto read = client.txn(txn);
+  if (!read && read.error().code == "standby") read = read_fenced_head(client);
   if (!read || (read->results.size() == 1 && is_cluster_id(read->info.cluster))) return read;
   return client::Error{client::ErrorKind::kMalformedResponse, "malformed_response",
                        read->info.server + " did not report its cluster id"};
