@@ -10,9 +10,9 @@
 #include "import_reader.hpp"
 #include "json_out.hpp"
 #include "progress.hpp"
+#include "restore_directory.hpp"
 #include "spool.hpp"
 #include "value_io.hpp"
-#include "wire/backup_status.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -25,7 +25,8 @@ constexpr uint64_t kImportBytesMax = uint64_t{5} << 19;
 constexpr uint64_t kImportValueBytesMax = uint64_t{1} << 20;
 // A pipe with more bytes is imported as it arrives.
 constexpr uint64_t kSpoolBytesMax = uint64_t{1} << 30;
-// Covers the revisions that etcd creates after the dump, for example when leases expire.
+// A store this far above a dump keeps its revision and history, as after an interrupted import.
+// The distance covers the revisions that etcd creates after the dump.
 constexpr uint64_t kEtcdRevisionGap = 1'000'000;
 // The warning about flags names this many keys.
 constexpr size_t kFlaggedKeysShownMax = 100;
@@ -38,29 +39,11 @@ uint64_t body_bytes(const ImportEntry& entry) {
   return (entry.key.size() + entry.value.size()) * 4 / 3 + kFieldBytes;
 }
 
-// Sorted hashes of keys, which need less memory than the keys.
-using KeyHashes = std::vector<size_t>;
-constexpr std::hash<std::string> kKeyHash;
-
-// The status key of a backup agent does not count.
-client::Result<bool> has_other_keys(client::Client& client, const KeyHashes& known) {
-  bool found = false;
-  const client::ListOptions all{.prefix = "", .limit = 0, .keys_only = true, .read = {}};
-  const auto listed = client.list(all, [&](const client::Item& item) {
-    found = !item.key.starts_with(wire::kBackupStatusPrefix) &&
-            !std::ranges::binary_search(known, kKeyHash(item.key));
-    return !found;
-  });
-  if (!listed && !found) return listed.error();
-  return found;
-}
-
 // Writes entries in order, in batches.  In a dry run, it only checks which keys exist.
 class ImportWriter {
  public:
   ImportWriter(const Options& options, client::Client& client, Io& io)
       : client_(client),
-        err_(io.err),
         keep_existing_(options.keep_existing),
         dry_run_(options.dry_run),
         deletes_(options.deletes_keys),
@@ -103,31 +86,28 @@ class ImportWriter {
     return true;
   }
 
-  // Raises the cluster's revision to `target`, unless it is already above `used`.  If `replaced` is
-  // given, it only warns if the store has any other key, or if a permission is missing.
-  bool raise_revision(uint64_t used, uint64_t target, const KeyHashes* replaced = nullptr) {
+  // Raises the cluster's revision to `target`, unless it is already `enough`.
+  bool raise_revision(uint64_t enough, uint64_t target) {
     const auto status = client_.status();
     if (!status) return fail_with(status.error());
-    if (status->revision > used) return true;
-    const auto has_others = replaced != nullptr ? has_other_keys(client_, *replaced) : false;
-    if (has_others && *has_others) {
-      const std::string option = "--revision " + std::to_string(target);
-      return warn_unraised("the store has other keys. Restart those clients, or pass " + option +
-                           ", which discards the history of all keys");
-    }
+    if (status->revision >= enough) return true;
     client::Result<client::CompactResult> raised = client::CompactResult();
-    if (!has_others) raised = has_others.error();
-    if (raised && !dry_run_) raised = client_.bump_revision(target);
+    if (!dry_run_) raised = client_.bump_revision(target);
     if (raised) {
       raised_ = target;
       return true;
     }
     client::Error error = raised.error();
-    if (replaced != nullptr && error.kind == client::ErrorKind::kPermissionDenied)
-      return warn_unraised(error.message);
     error.message = "cannot raise the revision to " + std::to_string(target) + ": " +
                     error.message + "; to import without raising it, pass --revision 1";
     return fail_with(std::move(error));
+  }
+
+  // Returns false.
+  bool fail_with(client::Error error) {
+    error.request = {};  // the user retries the import, not a single request
+    error_ = std::move(error);
+    return false;
   }
 
   uint64_t raised() const { return raised_; }  // the new revision, or 0
@@ -174,21 +154,7 @@ class ImportWriter {
     return true;
   }
 
-  bool warn_unraised(const std::string& reason) {
-    err_ << "The revision was not raised, so keys may get revisions that clients remember from "
-            "etcd: "
-         << escape(reason) << '\n';
-    return true;
-  }
-
-  bool fail_with(client::Error error) {
-    error.request = {};  // the user retries the import, not a single request
-    error_ = std::move(error);
-    return false;
-  }
-
   client::Client& client_;
-  std::ostream& err_;
   const bool keep_existing_, dry_run_, deletes_;
   std::ostream* const preview_;  // gets the keys of a dry run; may be null
   std::vector<client::Operation> puts_;
@@ -206,7 +172,8 @@ class Import {
         writer_(options, client, io),
         rules_{.allow_partial = options.force,
                .allow_keys_only = options.list.keys_only || options.deletes_keys,
-               .is_key_list = options.deletes_keys} {}
+               .is_key_list = options.deletes_keys,
+               .needs_sessions = options.excluded_prefixes.empty()} {}
 
   int run() {
     if (options_.file == "-") return import_stream(io_.in);
@@ -253,12 +220,8 @@ class Import {
     Progress progress(io_, "checking");
     progress.set_total(bytes, "bytes");
     ImportReader reader(in, rules_);
-    auto error = reader.read([&](const ImportEntry& entry) {
+    auto error = reader.read([&](const ImportEntry&) {
       progress.update(reader.bytes());
-      const bool is_written =
-          entry.number > options_.skip && entry.lease == 0 && !is_excluded(entry);
-      if (reader.etcd_revision() != 0 && is_written && !options_.keep_existing)
-        replaced_.push_back(kKeyHash(entry.key));
       return true;
     });
     if (!error) error = check_count(reader.entries());
@@ -267,18 +230,19 @@ class Import {
       *error += "; to delete the keys that 'mirror rejoin' has listed, pass --delete";
     if (error) return name + ": " + *error + "; nothing was written";
     etcd_revision_ = reader.etcd_revision();
-    std::ranges::sort(replaced_);
     return std::nullopt;
   }
 
   // Otherwise a key could get a revision that a client of etcd still holds for an older value, and
   // that client's comparison would succeed.
   bool raise_revision(uint64_t etcd_revision) {
-    if (options_.revision != 0)
-      return options_.revision == 1 ||
-             writer_.raise_revision(options_.revision - 1, options_.revision);
-    return etcd_revision == 0 || options_.deletes_keys ||
-           writer_.raise_revision(etcd_revision, etcd_revision + kEtcdRevisionGap, &replaced_);
+    if (const uint64_t wanted = options_.revision; wanted != 0)
+      return wanted == 1 || writer_.raise_revision(wanted, wanted);
+    if (etcd_revision == 0 || options_.deletes_keys) return true;
+    const Result<uint64_t> target = new_revision(options_, etcd_revision);
+    if (target) return writer_.raise_revision(etcd_revision + kEtcdRevisionGap, *target);
+    return writer_.fail_with(local_error("the dump's revision " + std::to_string(etcd_revision) +
+                                         " is too high: pass --revision 1 to ignore it"));
   }
 
   // bytes: 0 if unknown.
@@ -297,11 +261,13 @@ class Import {
         ++excluded_;
         return true;
       }
+      if (entry.lease != 0 && !options_.deletes_keys) {
+        ++leased_;
+        return true;
+      }
       if (entry.flags != 0 && ++flagged_ <= kFlaggedKeysShownMax)
         flagged_keys_.push_back(entry.key);
-      if (entry.lease == 0 || options_.deletes_keys) return writer_.add(entry);
-      ++leased_;
-      return true;
+      return writer_.add(entry);
     });
     if (!problem && !writer_.error()) problem = check_count(reader.entries());
     const bool all = !writer_.error() && !problem && writer_.flush();
@@ -367,7 +333,6 @@ class Import {
   const ImportReader::Rules rules_;
   uint64_t leased_ = 0, excluded_ = 0, flagged_ = 0, etcd_revision_ = 0;
   std::vector<std::string> flagged_keys_;
-  KeyHashes replaced_;  // the keys that an etcd dump overwrites if they exist
 };
 
 int run_import(const Options& options, client::Client& client, Io& io) {
@@ -381,7 +346,7 @@ void add_import_command(CLI::App& app, Options& options) {
                                   "Import keys exported from kvstore, Consul or etcd");
   command
       .add_option("FILE", options.file,
-                  "Output of export, consul kv export, or etcdctl get --prefix "
+                  "Output of export, of Consul's GET /v1/kv/?recurse, or of etcdctl get --prefix "
                   "\"\" -w json; - reads standard input")
       ->required()
       ->type_name("PATH");
@@ -400,8 +365,7 @@ void add_import_command(CLI::App& app, Options& options) {
                    "Accept an etcd dump in which no key has a value, and write empty values");
   add_number(command, "--revision", options.revision,
              "First raise the cluster's revision to at least N, which discards the history; 1 "
-             "leaves it unchanged (default: above the revision of an etcd dump, unless the "
-             "store has other keys)");
+             "leaves it unchanged (default: far above the revision of an etcd dump)");
   command
       .add_flag("--delete", options.deletes_keys,
                 "Delete the keys of a list without values, such as FILE.deleted of 'mirror rejoin'")

@@ -44,7 +44,7 @@ client::Result<mirror::SideOptions> side_options(Options options, const MirrorSi
   options.security.tls = tls;
   options.read_from = client::ReadFrom::kAny;  // the nearest server may be the one that has stalled
   return mirror::SideOptions{options.client_options(), side.is_etcd,
-                             std::make_shared<mirror::EtcdContext>()};
+                             std::make_shared<mirror::EtcdContext>(), options.allows_plaintext};
 }
 
 uint64_t lag_revisions(const kv::MirrorStatus& status) {
@@ -123,7 +123,7 @@ int run_mirror_run(const Options& options, client::Client&, Io& io) {
   };
   const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return fail_locally(options, io, key.status().message());
-  from->etcd->keep = {options.output, *key};
+  from->etcd->keep = {options.output, *key, options.allows_plaintext};
   from->etcd->log = log;
   EventLoop signals;
   const auto must_stop = [&signals] {
@@ -336,6 +336,9 @@ void add_mirror_commands(CLI::App& app, Options& options) {
                "Delete the target's data if it is not a copy of the source");
   run.add_flag("--allow-open-raft-port", given.allows_open_raft_port,
                "Turn auth on at the target even if its Raft port does not require TLS");
+  run.add_flag("--allow-plaintext", options.allows_plaintext,
+               "Copy an encrypted cluster to a standby or to --keep-dir without encryption")
+      ->envname("KVSTORE_ALLOW_PLAINTEXT");
   run.add_option("--metrics", given.metrics_address, "Serve /metrics for Prometheus here")
       ->type_name("HOST:PORT");
   run.add_option("--keep-dir", options.output,
@@ -359,6 +362,8 @@ void add_mirror_commands(CLI::App& app, Options& options) {
   CLI::App& planned = add_mirror_command(group, options, "switch", run_mirror_switch,
                                          "Make the standby the primary, and lose nothing");
   add_source_and_standby(planned, given);
+  planned.add_flag("--allow-plaintext", options.allows_plaintext,
+                   "Switch from an encrypted cluster to one without encryption");
   add_duration(planned, "--wait", given.wait, 0ms, 24h,
                "How long to wait for etcd's writers and lease holders to stop")
       ->default_str("1m")
@@ -385,6 +390,9 @@ void add_mirror_commands(CLI::App& app, Options& options) {
       ->type_name("URL[,URL]");
   rejoin.add_flag("--force", options.force,
                   "Undo a promotion, or accept a detached or unrelated cluster");
+  rejoin.add_flag(
+      "--allow-plaintext", options.allows_plaintext,
+      "Save the lost writes of an encrypted cluster, although the file is not encrypted");
   rejoin
       .add_option("--output", options.output,
                   "New file for the lost writes, in the format of import")

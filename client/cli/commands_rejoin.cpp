@@ -8,6 +8,7 @@
 #include <fmt/format.h>
 
 #include "commands_mirror.hpp"
+#include "common/plaintext.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
 #include "json_out.hpp"
@@ -107,6 +108,15 @@ class Rejoin {
     if (objection != Objection::kNone)
       return mirror::refusal(objection_text(objection, primary, its));
     if (mirror::Failure failed = check_permission(*side)) return failed;
+    const client::Result<bool> is_protected = needs_encryption(*side);
+    if (!is_protected) return is_protected.error();
+    if (*is_protected) {
+      return mirror::refusal(
+          fmt::format("{} is encrypted, but {} would not be: choose an --output on an encrypted "
+                      "disk, and pass --allow-plaintext",
+                      its.address, path),
+          tools::kPlaintextRefused);
+    }
     const bool own_rules = primary.has_peer(its)
                                ? primary.peer.own_rules
                                : its.peer.own_rules || (its.auth_on && !primary.auth_on);

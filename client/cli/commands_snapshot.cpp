@@ -198,6 +198,8 @@ void add_convert_options(CLI::App& convert, Options& options) {
                   "on and root's password was set in kvstore")
       ->type_name("PATH");
   convert.add_flag("--force", options.force, "Overwrite an existing file");
+  convert.add_flag("--allow-plaintext", options.allows_plaintext,
+                   "Convert an encrypted FILE, although etcd has no encryption");
   convert.callback([&options] {
     require(!options.output.empty(), "OUTPUT is empty");
     require(options.output != "-" || options.format != Format::kJson,

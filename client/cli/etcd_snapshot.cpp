@@ -22,6 +22,12 @@ Result<etcd::State> load_etcd_file(const Options& options, const SnapshotInput& 
   }
   Result<etcd::File> file = source.open_etcd();
   if (!file) return file.status();
+  if (!file->is_snapshot() && source.etcd_wal()) {
+    if (Status s = etcd::check_wal(*file, *source.etcd_wal()); !s.ok()) return s;
+  } else if (!file->is_snapshot()) {
+    io.err << "kvstore-client: warning: this database is without its data directory, so it lacks "
+              "the newest writes if etcd was killed\n";
+  }
   Progress progress(io, options.title());
   progress.set_total(0, "steps");
   Result<etcd::State> state = etcd::State::load(std::move(*file), [&](uint64_t steps) {
@@ -29,10 +35,6 @@ Result<etcd::State> load_etcd_file(const Options& options, const SnapshotInput& 
     return Status();
   });
   progress.finish();
-  if (state && !state->file().is_snapshot()) {
-    io.err << "kvstore-client: warning: a member's database has no checksum, and lacks the newest "
-              "writes if the member was killed or was behind; prefer 'etcdctl snapshot save'\n";
-  }
   if (state && state->summary().longest_key_bytes > etcd::kDefaultKeyBytesMax) {
     io.err << "kvstore-client: warning: the longest key has " << state->summary().longest_key_bytes
            << " bytes; raise limits.key_bytes_max on the servers\n";
@@ -87,8 +89,7 @@ Status restore_etcd_file(const Options& options, const SnapshotInput& source,
   if (!state) return source.named(state.status());
   const etcd::Summary& summary = state->summary();
   const std::filesystem::path dir = options.data_dir;
-  const Result<uint64_t> revision =
-      options.revision_gap ? new_revision(options, summary.revision) : summary.revision;
+  const Result<uint64_t> revision = new_revision(options, summary.revision);
   RestoreTarget target(options);
   const Status placed =
       revision ? place_etcd_state(&*state, key, target.path(), *revision, io) : revision.status();
@@ -107,11 +108,6 @@ Status restore_etcd_file(const Options& options, const SnapshotInput& source,
                         count_text(summary.leases, "lease", io.out_is_terminal),
                         count_text(summary.users, "user", io.out_is_terminal), escape(path))
          << next_step(options, *revision, kStartAfterRestore);
-  if (*revision == summary.revision) {
-    io.out << "If clients have seen a later revision of etcd, first restore again with --force "
-              "--revision-gap "
-           << wire::kRevisionGap << ".\n";
-  }
   if (summary.is_auth_on) io.out << "Auth is on, with the users and passwords of etcd.\n";
   if (key) io.out << "The copy is encrypted: set encryption.restore_key to its key.\n";
   return Status();

@@ -54,7 +54,8 @@ code is 1 if there are no keys.
 )"},
     {"import", R"(
 Further inputs: the entries of export as one array (jq -s), or with "text" in place of
-"value"; the responses to Consul's GET /v1/kv/?recurse and etcd's POST /v3/kv/range.
+"value"; the response to etcd's POST /v3/kv/range; with --exclude-prefix for the keys of
+sessions, consul kv export.
 
 The whole input is checked before the first key is written.  An error names the entry and its
 byte offset.  Input from a pipe is first copied to TMPDIR.  If that fails, or above 1 GiB,
@@ -65,13 +66,11 @@ Keys are written in the order of the file, up to 1,000 at a time.  After an inte
 repeat the command, or pass the --skip that the error shows; excluded keys count for it.
 Keys with a lease or a Consul session are skipped, because their owners are clients of the
 source.  Consul's flags are dropped, and a warning names the first 100 keys that had any.
-Memory holds one batch or one large value, and 8 bytes for each key of a dump of etcd.
+Memory holds one batch or one large value.
 
-Before it writes a dump of etcd, import raises the revision to the dump's plus 1,000,000,
-unless it is already above the dump's.  Otherwise a revision that a client remembers from
-etcd could match a newer value.  This discards the history, so import only warns if the store
-has a key that it does not overwrite, or if the user may not list all keys or lacks the
-capability maintain.  --revision N raises it in any store, and --revision 1 never does.
+Before it writes a dump of etcd, import raises the revision as a restore does, unless it is
+1,000,000 above the dump's.  Otherwise a revision that a client remembers from etcd could match
+a newer value.  This discards the history, and needs the capability maintain.
 
 export and 'backup export' mark their first and last lines with whitespace, so that import
 notices a truncated file.  The output of list and of jq has no marks: use these to filter or
@@ -227,8 +226,7 @@ status and restore use all of a file with several keyspaces, unless --keyspace s
 convert and --as-keyspace need that selection.
 
 status, restore and convert also read a snapshot of etcd 3.4 to 3.7, and the data directory or
-member/snap/db of a stopped member.  Prefer a snapshot: the write-ahead log is not read, so a
-member that was killed or behind may lack acknowledged writes.
+member/snap/db of a stopped member, unless its write-ahead log has further writes.
 )"},
     {"snapshot save", R"(
 The file is verified and synced, and appears only when it is complete.  It is encrypted only
@@ -242,8 +240,7 @@ encrypted, so give the server encryption.restore_key.  Set encryption.key too, s
 writes no plaintext.  To restore the same file a second time, pass a larger --revision-gap.
 
 A file of etcd keeps its keys, history, revisions, leases, users, roles and passwords, and auth
-stays on.  The new cluster continues at the file's revision.  If clients have seen a later one,
-pass --revision-gap 1000000000.  --key-file does not encrypt the temporary files.
+stays on.  Its history needs --keep-revisions.  --key-file does not encrypt the temporary files.
 )"},
     {"snapshot convert", R"(
 TMPDIR, by default /var/tmp, needs room for twice the snapshot.  Neither the output nor the

@@ -20,9 +20,15 @@ constexpr size_t kImportBufferBytes = size_t{256} << 10;
 constexpr size_t kContextBytes = 256;
 constexpr int kImportDepthMax = 8;
 constexpr const char* kHowToExport =
-    "exports come from kvstore-client list --all --format json, consul kv export, or etcdctl get "
-    "--prefix \"\" -w json";
+    "exports come from kvstore-client list --all --format json, Consul's GET /v1/kv/?recurse, or "
+    "etcdctl get --prefix \"\" -w json";
 constexpr const char* kHowToList = R"(--delete needs one {"key":"NAME"} on each line)";
+constexpr const char* kHowToSeeSessions =
+    "consul kv export does not show which keys belong to sessions, so they would never expire: "
+    "import the response to Consul's GET /v1/kv/?recurse, or name them with --exclude-prefix";
+// The flags with which Consul's client library marks the keys of its locks and semaphores.
+constexpr uint64_t kConsulLockFlags = 0x2ddccbc058a50c18,
+                   kConsulSemaphoreFlags = 0xe0f69a2baa414de0;
 
 bool is_one_of(std::string_view name, std::initializer_list<std::string_view> names) {
   return std::ranges::count(names, name) != 0;
@@ -151,7 +157,11 @@ class ImportReader::Parser final : public nlohmann::json_sax<Json> {
       if (depth_ == 1 && field_ == "count") count_ = number;
       return outside();
     }
-    if (is_one_of(field_, {"flags", "Flags"})) {
+    if (field_ == "flags") {
+      if (reader_.rules_.needs_sessions) return fail(kHowToSeeSessions);
+      if (number == kConsulLockFlags || number == kConsulSemaphoreFlags) entry_.lease = 1;
+      entry_.flags = number;
+    } else if (field_ == "Flags") {
       entry_.flags = number;
     } else if (field_ == "lease") {
       entry_.lease = number;

@@ -36,7 +36,8 @@ class ImportReader {
     bool allow_keys_only = false;  // accept an etcd dump in which no key has a value
     // Fits the largest value that a server can accept, in base64.
     uint64_t entry_bytes_max = uint64_t{3} << 29;
-    bool is_key_list = false;  // no entry may have a value
+    bool is_key_list = false;     // no entry may have a value
+    bool needs_sessions = false;  // refuse consul kv export, which omits them
   };
 
   explicit ImportReader(std::istream& in) : in_(in) {}

@@ -29,6 +29,11 @@ Status load_pairs(const Options& options, const seal::KeyPtr& key, Io& io,
     const auto put = [&](auto... pair) { return state->put(pair...); };
     return input->named(loaded ? loaded->for_each_pair(put) : loaded.status());
   }
+  if (key && !options.allows_plaintext) {
+    return invalid(
+        "etcd has no encryption, so the output and a temporary file would have the values as "
+        "plaintext: pass --allow-plaintext to accept that");
+  }
   wire::SnapshotFileReader reader([&](std::span<const wire::SnapshotPair> pairs) {
     for (const wire::SnapshotPair& pair : pairs) {
       if (Status s = state->put(pair.table, pair.key, pair.value); !s.ok()) return s;
@@ -65,7 +70,6 @@ Result<etcd::ExportReport> write_for_etcd(const Options& options, const seal::Ke
   const Result<uint64_t> bytes = etcd::write_snapshot(&database, sink);
   if (!bytes) return bytes.status();
   report->bytes = *bytes;
-  if (key) report->warnings.emplace_back("etcd has no encryption, so the output is not encrypted");
   return report;
 }
 

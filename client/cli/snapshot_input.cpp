@@ -145,6 +145,7 @@ Status SnapshotInput::open_source(const std::string& path, Io& io) {
     file_ = tools::Descriptor(::open(name_.c_str(), O_RDONLY | O_CLOEXEC));
     if (file_.get() < 0) return tools::file_error(name_);
     bytes_ = std::filesystem::file_size(name_, ignored);
+    etcd_wal_ = etcd::find_wal(name_);
     return named(
         etcd::read_extent(fd(), {0, std::min<uint64_t>(bytes_, etcd::kHeadBytes)}, &head_));
   } else {
@@ -194,6 +195,7 @@ Status SnapshotInput::unpack(Bytes format) {
   if (snapshots.size() > 1) problem = "several snapshots: unpack the one that you want";
   if (snapshots.size() != 1)
     return invalid(fmt::format("the {} file contains {}", format, problem));
+  etcd_wal_ = etcd::find_wal(fd(), *files, snapshots[0]);
   return copy_from([&](tools::ByteSink sink) { return etcd::extract(fd(), snapshots[0], sink); });
 }
 

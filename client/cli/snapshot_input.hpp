@@ -7,7 +7,7 @@
 #include <string>
 
 #include "backup/manifest.hpp"
-#include "etcd/file.hpp"
+#include "etcd/wal.hpp"
 #include "progress.hpp"
 #include "seal/cipher.hpp"
 #include "wire/snapshot_file.hpp"
@@ -41,6 +41,8 @@ class SnapshotInput {
   bool is_etcd() const { return etcd::Bolt::has_magic(head_); }
   // Requires is_etcd().
   Result<etcd::File> open_etcd() const { return etcd::File::open(fd()); }
+  // The write-ahead log, if the content is the database in a data directory of etcd.
+  const std::optional<std::vector<etcd::WalFile>>& etcd_wal() const { return etcd_wal_; }
   // Decrypts a whole snapshot of kvstore and feeds it to `reader`.  Also passes the encrypted bytes
   // to `sink`, if set.  Errors other than those of `sink` name the file.
   Status read(const seal::KeyPtr& key, Progress* progress, wire::SnapshotFileReader* reader,
@@ -64,6 +66,7 @@ class SnapshotInput {
   tools::Descriptor file_;
   std::optional<tools::ScratchFile> copy_;
   std::unique_ptr<std::istream> stream_;  // the bytes after head_, unless there is a file
+  std::optional<std::vector<etcd::WalFile>> etcd_wal_;
   backup::Manifest manifest_;
   std::optional<backup::ManifestEntry> part_;  // the selected keyspace
   uint64_t part_offset_ = 0;

@@ -4,6 +4,13 @@
 
 namespace kvstore::node::runtime {
 
+PluginUse encryption_plugin(const ProcessOptions& options) {
+  PluginUse use;
+  use.id = "kvstore.seal";
+  use.version = options.version;
+  return use;
+}
+
 std::string node_info_json(const ProcessOptions& options) {
   nlohmann::ordered_json info;
   info["version"] = options.version;
@@ -16,6 +23,7 @@ std::string node_info_json(const ProcessOptions& options) {
   add("log", options.log);
   add("state", options.state);
   add("transport", options.transport);
+  if (options.master_keys.key) add("encryption", encryption_plugin(options));
   for (const ApiUse& api : options.apis) add("api", api.plugin);
   info["plugins"] = std::move(plugins);
   return info.dump();

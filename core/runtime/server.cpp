@@ -165,6 +165,8 @@ Status Server::Impl::load_identity() {
         std::pair{"transport", &options.transport}}) {
     identity.plugins.push_back(fmt::format("{}={}/{}", role, use->id, use->version));
   }
+  if (const PluginUse use = encryption_plugin(options); file.sealed)
+    identity.plugins.push_back(fmt::format("encryption={}/{}", use.id, use.version));
   return Status();
 }
 

@@ -71,8 +71,8 @@ const char kOptionsSchema[] = R"json({
       "description": "As in etcd, the gateway accepts any host name over TLS or without allowed_hosts, a learner is not ready, Defragment needs the capability maintain, and leases are not listed for a user who cannot read all their keys."},
     "strict_reconfig_check": {"type": "boolean", "default": false,
       "description": "Refuse MemberAdd and MemberRemove until a majority of the voters have been connected for 5 s."},
-    "etcd_snapshots": {"type": "boolean", "default": false,
-      "description": "etcdctl snapshot save delivers etcd's format, which etcdutl can read. It lacks what etcd cannot hold, such as service keys."},
+    "etcd_snapshots": {"type": "boolean",
+      "description": "Whether etcdctl snapshot save delivers etcd's format, which etcdutl can read. By default, it does with etcd_rules, unless that loses data."},
     "open_member_list": {"type": "boolean", "default": false,
       "description": "Serve etcd's MemberList without a user while auth is on, unless it is linearizable. Patroni 3.0.2 needs this."},
     "lease_refusals_in_body": {"type": "boolean", "default": false,
@@ -90,6 +90,12 @@ void check_emulated_version(const std::string& text) {
   }
   throw sdk::Error(KVS_E_INVALID,
                    "/emulated_version: \"" + text + "\" must be three numbers, such as 3.6.0");
+}
+
+const char* snapshot_download(sdk::Options* given, bool etcd_rules) {
+  if (!given->boolean("etcd_snapshots", etcd_rules)) return "snapshot";
+  const bool is_explicit = given->boolean("etcd_snapshots", false);
+  return is_explicit ? "etcd-database" : "etcd-database-or-snapshot";
 }
 
 }  // namespace
@@ -112,7 +118,7 @@ Options parse_options(const kvs_slice& config_json, const kvs_limits& limits) {
   options.etcd_rules = given.boolean("etcd_rules", false);
   options.etcd_metrics = given.boolean("etcd_metrics", false);
   options.etcd_refusals = given.boolean("etcd_refusals", false);
-  options.etcd_snapshots = given.boolean("etcd_snapshots", false);
+  options.etcd_snapshot = snapshot_download(&given, options.etcd_rules);
   options.strict_reconfig_check = given.boolean("strict_reconfig_check", false);
   options.is_plain = given.boolean("plain", false);
   for (const std::string& text : given.strings("other_addresses"))

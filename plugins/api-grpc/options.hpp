@@ -13,6 +13,7 @@ namespace kvstore::grpc {
 
 struct Options : net::ServerOptions {
   std::string emulated_version;
+  std::string etcd_snapshot;  // the download that etcd's Snapshot delivers, see blob_open
   uint64_t progress_notify_ms = 0;
   kvs_read_options default_read{};
 
@@ -24,7 +25,6 @@ struct Options : net::ServerOptions {
   bool etcd_rules = false;
   bool etcd_metrics = false;
   bool etcd_refusals = false;
-  bool etcd_snapshots = false;
   bool strict_reconfig_check = false;
   bool open_member_list = false;
   bool lease_refusals_in_body = false;

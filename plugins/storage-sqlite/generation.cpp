@@ -86,8 +86,7 @@ void upgrade_schema(Connection& connection) {
 }
 
 std::string scan_sql(const ScanShape& shape) {
-  std::string sql = shape.keys_only ? "SELECT key" : "SELECT key," + kValueAndSum;
-  sql += " FROM kv WHERE space=?1 AND key>=?2";
+  std::string sql = "SELECT key," + kValueAndSum + " FROM kv WHERE space=?1 AND key>=?2";
   if (shape.bounded) sql += " AND key<?3";
   return sql + (shape.reverse ? " ORDER BY key DESC" : " ORDER BY key");
 }

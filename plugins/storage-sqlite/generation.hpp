@@ -24,14 +24,11 @@ namespace kvstore::storage_sqlite {
 // Returns a CORRUPT error for the state.
 sdk::Error corrupt_state(const std::string& what);
 
-// The direction, bounds and columns of a scan.  Each shape has its own SQL statement.
+// The direction and bounds of a scan.  Each shape has its own SQL statement.
 struct ScanShape {
   bool reverse = false;
   bool bounded = false;  // has an upper bound
-  bool keys_only = false;
-  size_t number() const {
-    return (reverse ? 1u : 0u) | (bounded ? 2u : 0u) | (keys_only ? 4u : 0u);
-  }
+  size_t number() const { return (reverse ? 1u : 0u) | (bounded ? 2u : 0u); }
 };
 
 // The connection and prepared statements of one view.
@@ -52,7 +49,7 @@ class StateReader {
  private:
   Connection connection_;
   Statement begin_, end_, select_mark_, select_meta_, select_value_;
-  std::array<std::vector<Statement>, 8> scans_;
+  std::array<std::vector<Statement>, 4> scans_;
 };
 
 using StateReaderPool = ReaderPool<StateReader>;

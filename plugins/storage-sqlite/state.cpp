@@ -113,7 +113,7 @@ kvs_status View::get(uint32_t table, std::string_view key, sdk::ValueSink out) {
 Iter::Iter(View& view, const sdk::Range& range)
     : view_(view),
       range_(range),
-      shape_{range.reverse, range.upper.has_value(), range.keys_only},
+      shape_{range.reverse, range.upper.has_value()},
       scan_(view.reader().acquire_scan(shape_)) {
   scan_.bind(1, static_cast<uint64_t>(range.table));
   scan_.bind(2, std::string_view(range.lower));
@@ -128,11 +128,11 @@ Iter::~Iter() {
 void Iter::fill(sdk::PairSink& out) {
   for (; has_row_; has_row_ = scan_.step()) {
     const std::string_view key = scan_.bytes(0);
-    const std::string_view value = range_.keys_only ? std::string_view() : scan_.bytes(1);
+    // One checksum covers both, so a scan of keys reads the values too.  The sink drops them.
+    const std::string_view value = scan_.bytes(1);
     if (!out.add(key, value)) return;
-    if (!range_.keys_only && scan_.number(2) != pair_sum(range_.table, key, value)) {
+    if (scan_.number(2) != pair_sum(range_.table, key, value))
       throw corrupt_state("a pair is damaged");
-    }
   }
 }
 

@@ -1,4 +1,4 @@
-"""Goal: import accepts what ordinary tools make of a list, and harms no other key.
+"""Goal: import accepts what ordinary tools make of a list, and makes no temporary key permanent.
 
 Method: kvstore-client against a real server.
 """
@@ -14,21 +14,38 @@ def etcd_dump(revision, *keys):
     return json.dumps({"header": {"revision": revision}, "kvs": kvs}).encode()
 
 
-def test_other_keys_keep_their_history():
+def test_a_store_with_keys_issues_no_revision_of_etcd_again():
     for protocol in "http", "grpc":
         with server(protocol) as cli:
-            cli("import - --dry-run", input=etcd_dump(50, b"a"))
-            assert "would be raised to 1000050" in cli.err
             cli.each("put own 1", "put own 2")
-            for flags, keys in (("--keep-existing", [b"own"]), ("--keep-existing", [b"a"]),
-                                ("", [b"a", b"a", b"b"]), ("--skip 1", [b"own", b"a", b"b"])):
-                cli(f"import - {flags}", input=etcd_dump(50, *keys))
-                assert "other keys" in cli.err and "--revision 1000050" in cli.err, cli.err
-                equal(cli("get own --revision 2"), "1\n")
-            cli("import -", input=etcd_dump(50, b"own", b"a", b"b"))
+            cli("import - --dry-run", input=etcd_dump(50, b"a"))
+            assert "would be raised" in cli.err
+            cli("import - --revision 1", input=etcd_dump(50, b"a"))
+            equal(cli("get own --revision 2"), "1\n")
+            cli("import - --revision 60", input=etcd_dump(50, b"a"))
+            equal(cli.revision(), 61)
+            cli("import - --keep-existing", input=etcd_dump(50, b"b"))  # etcd may have reached 62 too
             assert cli.revision() > 1_000_050
-            cli("import - --revision 5000000", input=etcd_dump(50, b"a"))
-            equal(cli.revision(), 5_000_001)
+            equal(cli("get own"), "2\n")
+            cli("import -", 5, input=etcd_dump(2**64 - 1, b"a"))
+
+
+def test_no_key_of_a_session_or_lease_becomes_permanent():
+    def encode(*entries):
+        return json.dumps(entries).encode()
+
+    with server() as cli:
+        export = encode(*({"key": key, "flags": flags, "value": ""} for key, flags in
+                          [("a", 0), ("held/leader", 0), ("job/.lock", 0x2ddccbc058a50c18),
+                           ("pool/.lock", 0xe0f69a2baa414de0)]))
+        cli("import -", 5, input=export)
+        assert "?recurse" in cli.err and cli.state() == [], cli.err
+        cli("import - --exclude-prefix held/", input=export)
+        cli("import -", input=encode({"Key": "b", "Flags": 0, "Value": None},
+                                     {"Key": "leader", "Flags": 0, "Value": None, "Session": "4ca8e74b"}))
+        cli("import - --revision 1", input=b'{"kvs": [{"key": "Yw==", "value": "eA==", "lease": "7"}]}')
+        cli("import -", input=b'{"key": "d", "text": "", "lease": 7} {"key": "e", "text": "", "ttl_ms": 3600000}')
+        equal([(item[0], item[4]) for item in cli.state()], [("a", None), ("b", None), ("e", 3_600_000)])
 
 
 def test_parts_of_a_list():
@@ -61,7 +78,5 @@ def test_excluded_prefixes_and_flags():
               "OK 102 keys written, 2 excluded\n")
         equal(cli.err.splitlines()[1:], [f"  {key}" for key in keys[2:102]] + ["  and 2 more"])
         equal([item[0] for item in cli.state()], sorted(keys[2:]))
-        # The excluded keys are not replaced, so they must keep their history.
         dump = etcd_dump(500, *(key.encode() for key in keys))
         equal(json.loads(cli("import - --exclude-prefix c/ --format json", input=dump))["excluded"], 102)
-        assert "other keys" in cli.err, cli.err

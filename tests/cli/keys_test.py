@@ -72,7 +72,7 @@ def test_dry_run():
             cli("delete a --if-revision 99 --dry-run", 1)
             equal(cli("import - --dry-run", input=dump),
                   "replace  a\ncreate   z\nDry run: 2 keys would be written\n")
-            assert "pass --revision 1000050" in cli.err
+            assert "would be raised" in cli.err
             equal(cli("import - --dry-run --keep-existing", input=dump),
                   "keep     a\ncreate   z\nDry run: 1 key would be written, 1 kept\n")
             cli("import - --dry-run", 5, input=dump[:-1])

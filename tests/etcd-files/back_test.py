@@ -64,7 +64,7 @@ def test_a_round_trip_keeps_everything():
         first = fill(old, int(os.environ.get("KVS_KEYS", "5000")))[0]
         add_users(old)
         node = cluster.make_node("--bootstrap")
-        client("snapshot", "restore", save(log_in(old, "root")), "--data-dir", node.data_dir)
+        client("snapshot", "restore", save(log_in(old, "root")), "--keep-revisions", "--data-dir", node.data_dir)
         node.restart()
         for server in old, node:  # both get the same logins and writes
             log_in(server, "alice")
@@ -199,11 +199,12 @@ def test_a_failure_leaves_the_output_as_it_was():
         assert "--force" in refusal(file, output)
         assert "same file" in refusal(file, file, "--force")
         assert "--key-file" in refusal(file, output, "--force")
-        full = with_small_disks("1m", small)
-        assert "No space" in refusal(file, small / "db", "--key-file", key, wrapper=full)
-        assert "TMPDIR" in refusal(file, output, "--force", "--key-file", key, wrapper=[*full, "env", f"TMPDIR={small}"])
+        assert "--allow-plaintext" in refusal(file, output, "--force", "--key-file", key)
+        full, flags = with_small_disks("1m", small), ["--key-file", key, "--allow-plaintext"]
+        assert "No space" in refusal(file, small / "db", *flags, wrapper=full)
+        assert "TMPDIR" in refusal(file, output, "--force", *flags, wrapper=[*full, "env", f"TMPDIR={small}"])
         equal([path.read_text() for path in cluster.dir.glob("etcd.db*")], ["precious"])
-        check_warnings(convert(file, "--key-file", key), "--max-request-bytes", "quota", "not encrypted")
+        check_warnings(convert(file, *flags), "--max-request-bytes", "quota")
         equal(output.stat().st_mode & 0o777, 0o600)
 
 

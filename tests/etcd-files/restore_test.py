@@ -21,8 +21,8 @@ def test_a_snapshot_and_a_data_directory_keep_everything():
         for source in (snapshot, etcd.data_dir):
             with Cluster(0) as cluster:
                 node = cluster.make_node("--bootstrap")
-                done = client("snapshot", "restore", source, "--data-dir", node.data_dir)
-                equal("killed" in done.stderr, source != snapshot)
+                done = client("snapshot", "restore", source, "--keep-revisions", "--data-dir", node.data_dir)
+                equal(done.stderr, "")
                 node.restart()
                 root = log_in(node, "root")
                 for actual, wanted in zip(observe(root, revisions), expected, strict=True):
@@ -42,12 +42,13 @@ def test_three_nodes_start_from_an_encrypted_copy_with_a_gap():
         command = ["snapshot", "restore", save(etcd), "--data-dir", cluster[0].data_dir,
                    "--key-file", key, "--revision-gap=100"]
         assert "not encrypted" in client(*command, ok=False).stderr
-        client(*command, "--from-etcd")
+        revision = json.loads(client("--format=json", *command, "--from-etcd").stdout)["new_revision"]
+        assert revision >= 102
         assert b"plaintext" not in (cluster[0].data_dir / "restore.snapshot").read_bytes()
         with cluster:
             for node in cluster.nodes:
                 found = node.kv.Range(key=b"a")
-                equal((found.header.revision, found.kvs[0].value), (102, b"plaintext"))
+                equal((found.header.revision, found.kvs[0].value), (revision, b"plaintext"))
 
 
 def test_a_snapshot_becomes_a_keyspace():

@@ -246,7 +246,6 @@ def test_moving_from_etcd():
             wait_for("the changes", lambda: dump(mirrored) == dump(old))
 
         client(imported[0], "import", file)
-        equal(imported[0].http("POST", "/api/v1/admin/bump-revision", {"revision": 10**9})[0], 200)
         equal(dump(imported), dump(old))
         refused(imported, "has been compacted", "watch", "--rev=20", "0")
 

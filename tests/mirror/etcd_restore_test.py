@@ -139,7 +139,7 @@ def test_an_encrypted_standby_and_a_state_that_cannot_be_kept():
             copy_once(etcd, target)
             etcd.kv.DeleteRange(key=b"confidential")
             put_and_compact(etcd)
-            assert "pass --key-file" in mirror("run", etcd, target, code=5)
+            assert "--key-file, or pass --allow-plaintext" in mirror("run", etcd, target, code=5)
             assert "cannot be kept" in mirror("run", etcd, target, f"--key-file={key}", f"--keep-dir={key}", code=5)
             equal(keys(target), ["confidential"])
             copy_once(etcd, target, f"--key-file={key}", f"--keep-dir={etcd.dir}/kept")

@@ -49,6 +49,7 @@ def test_a_move_keeps_history_and_leases():
             equal(events(target[1], revision - 1), events(etcd, revision - 1))
             equal(leases(target), {lease.ID: 600_000 for lease in etcd.lease.LeaseLeases().leases})
             equal(target[0].kv.Put(key=b"next", lease=last).header.revision, revision + 1)
+            etcd.etcdctl("alarm", "disarm")
             etcd.kv.Put(key=b"forgotten")
             running.await_log("warning: etcd has changed")
             assert "since the switch" in mirror("verify", etcd, target, code=1)

@@ -42,8 +42,14 @@ def test_an_etcd_dump_raises_the_revision_first():
     with Cluster() as cluster:
         node = cluster[0]
         grpc = ["--protocol", "grpc", "--server", node.address]
-        for flags, old, new in (([], 40, 1_000_041), ([], 40, 1_000_042), (grpc, 2_000_000, 3_000_001)):
-            client(node, *flags, "import", "-", input=dump(old))
-            equal(ok(node, "GET", "/kv/a")["mod_revision"], new)
-        client(node, "import", "-", "--revision=1", input=dump(9_000_000))
-        equal(ok(node, "GET", "/kv/a")["mod_revision"], 3_000_002)
+
+        def imported(revision, *flags):
+            client(node, *flags, input=dump(revision))
+            return ok(node, "GET", "/kv/a")["mod_revision"]
+
+        first = imported(40, "import", "-")
+        assert first > 10**9
+        equal(imported(40, "import", "-"), first + 1)
+        second = imported(first, *grpc, "import", "-")
+        assert second > first + 10**9
+        equal(imported(second + 9, "import", "-", "--revision=1"), second + 1)

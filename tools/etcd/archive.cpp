@@ -75,7 +75,7 @@ Result<ArchivedFile> read_zip_entry(int fd, Decoder* d) {
   const uint32_t name_bytes = read_u16(d), extra_bytes = read_u16(d), comment_bytes = read_u16(d);
   d->u64();  // disk, attributes
   uint64_t offset = d->u32();
-  d->raw(name_bytes);
+  const Bytes name = d->raw(name_bytes);
   for (Decoder extra(d->raw(extra_bytes)); extra.ok() && !extra.done();) {
     const bool is_zip64 = read_u16(&extra) == 1;
     Decoder field(extra.raw(read_u16(&extra)));
@@ -89,7 +89,7 @@ Result<ArchivedFile> read_zip_entry(int fd, Decoder* d) {
   if (Status s = read_extent(fd, {offset, kLocalHeaderBytes}, &header); !s.ok()) return s;
   Decoder sizes(Bytes(header).substr(kLocalHeaderBytes - 4));  // of its own name and extra fields
   offset += kLocalHeaderBytes + read_u16(&sizes) + read_u16(&sizes);
-  return ArchivedFile{*method, {offset, packed_bytes}, checksum};
+  return ArchivedFile{*method, {offset, packed_bytes}, checksum, std::string(name)};
 }
 
 Status read_pieces(int fd, Extent extent, FunctionRef<Status(std::string&)> sink) {

@@ -21,6 +21,7 @@ struct ArchivedFile {
   Method method = Method::kGzip;
   Extent data;
   uint32_t crc32 = 0;  // gzip has its own in the data
+  std::string name = {};
 };
 
 // `fd` is a regular file of this size.

@@ -100,9 +100,9 @@ class Converter {
   }
 
   Status read_applied_index() {
-    const Result<std::string> value = file_.bolt().get("meta", "consistent_index");
-    if (value && value->size() == 8) summary_.applied_index = read_be64(value->data());
-    return value.status();
+    const Result<uint64_t> index = file_.applied_index();
+    if (index) summary_.applied_index = *index;
+    return index.status();
   }
 
   Status add_auth() {

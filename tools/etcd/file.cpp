@@ -7,6 +7,7 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 
+#include "base/codec.hpp"
 #include "common/digest.hpp"
 
 namespace kvstore::etcd {
@@ -79,6 +80,12 @@ Result<File> File::open(int fd) {
   if (status.ok()) status = check_schema(*bolt);
   if (!status.ok()) return status;
   return File(std::move(own), std::move(*bolt), bytes, is_snapshot);
+}
+
+Result<uint64_t> File::applied_index() const {
+  const Result<std::string> value = bolt_.get("meta", "consistent_index");
+  if (!value) return value.status();
+  return value->size() == sizeof(uint64_t) ? read_be64(value->data()) : uint64_t{0};
 }
 
 }  // namespace kvstore::etcd

@@ -28,6 +28,8 @@ class File {
   bool is_snapshot() const { return is_snapshot_; }
   uint64_t bytes() const { return bytes_; }
   const Bolt& bolt() const { return bolt_; }
+  // Returns the position in etcd's log, or 0 if the file has none.
+  Result<uint64_t> applied_index() const;
 
  private:
   File(tools::Descriptor fd, Bolt bolt, uint64_t bytes, bool is_snapshot)

@@ -19,6 +19,7 @@ struct EtcdContext {
   std::optional<EtcdRules> rules;  // of the latest snapshot
   EtcdMark base;                   // of the latest base
   EtcdRenewals renewals;           // after the move
+  bool has_alarm = false;          // etcd may refuse writes because of a mirror
   std::string last_warning;
 
   // Logs the text, unless the previous warning said the same.

@@ -54,19 +54,26 @@ client::Result<LeaseTtls> renew_etcd_leases(etcd::Client& client,
   return ttls;
 }
 
-EtcdLeaseKeeper::EtcdLeaseKeeper(etcd::Client client, client::CancelToken cancel,
-                                 kv::Strings prefixes)
-    : cancel_(std::move(cancel)), prefixes_(std::move(prefixes)), client_(std::move(client)) {}
+EtcdLeaseKeeper::EtcdLeaseKeeper(etcd::Client client, client::CancelToken cancel, bool renews)
+    : cancel_(std::move(cancel)), renews_(renews), client_(std::move(client)) {}
 
 client::Result<LeaseTtls> EtcdLeaseKeeper::start() {
-  client::Result<LeaseTtls> ttls = take_round(/*renews_all=*/false);
+  client::Result<LeaseTtls> ttls = take_round();
   thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });
   return ttls;
 }
 
-client::Result<LeaseTtls> EtcdLeaseKeeper::renew_all() {
-  const std::lock_guard lock(mutex_);
-  return take_round(/*renews_all=*/true);
+client::Result<LeaseTtls> EtcdLeaseKeeper::finish() {
+  thread_ = {};
+  const auto ids = list_etcd_leases(client_);
+  if (!ids) return ids.error();
+  LeaseTtls ttls;
+  for (const uint64_t id : *ids) {
+    const auto lease = read_etcd_lease(client_, id, /*with_keys=*/false);
+    if (!lease) return lease.error();
+    ttls[id] = static_cast<uint64_t>(lease->grantedttl()) * 1000;
+  }
+  return ttls;
 }
 
 LeaseFindings EtcdLeaseKeeper::findings() {
@@ -74,16 +81,17 @@ LeaseFindings EtcdLeaseKeeper::findings() {
   return renewals_.findings();
 }
 
-client::Result<LeaseTtls> EtcdLeaseKeeper::take_round(bool renews_all) {
-  Failure failed = renewals_.observe(client_, prefixes_);
-  if (failed || (failed = renewals_.renew(client_, renews_all))) return *failed;
+client::Result<LeaseTtls> EtcdLeaseKeeper::take_round() {
+  Failure failed = renewals_.observe(client_, {});
+  if (!failed && renews_) failed = renewals_.renew(client_);
+  if (failed) return *failed;
   return renewals_.ttls();
 }
 
 void EtcdLeaseKeeper::run(const std::stop_token& stop) {
   std::unique_lock lock(mutex_);
   while (!stopped_.wait_for(lock, stop, kRenewalPause, [&] { return stop.stop_requested(); }))
-    std::ignore = take_round(/*renews_all=*/false);  // the next round tries again
+    std::ignore = take_round();  // the next round tries again
 }
 
 }  // namespace kvstore::mirror

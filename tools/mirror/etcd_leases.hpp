@@ -24,21 +24,21 @@ client::Result<LeaseTtls> renew_etcd_leases(etcd::Client& client, const std::vec
 // renew them.
 class EtcdLeaseKeeper {
  public:
-  // `cancel` must be the token of `client`.
-  EtcdLeaseKeeper(etcd::Client client, client::CancelToken cancel, kv::Strings prefixes);
+  // `cancel` must be the token of `client`.  Without `renews`, it only observes.
+  EtcdLeaseKeeper(etcd::Client client, client::CancelToken cancel, bool renews);
   ~EtcdLeaseKeeper() { cancel_.cancel(); }
 
-  // Both return all current leases.
+  // Both return all current leases.  finish() ends the renewals.
   client::Result<LeaseTtls> start();
-  client::Result<LeaseTtls> renew_all();
+  client::Result<LeaseTtls> finish();
   LeaseFindings findings();
 
  private:
-  client::Result<LeaseTtls> take_round(bool renews_all);
+  client::Result<LeaseTtls> take_round();
   void run(const std::stop_token& stop);
 
   const client::CancelToken cancel_;
-  const kv::Strings prefixes_;
+  const bool renews_;
   std::mutex mutex_;
   etcd::Client client_;
   EtcdRenewals renewals_;

@@ -69,6 +69,7 @@ Failure EtcdRenewals::read(etcd::Client& client, const kv::Strings& prefixes, ui
   // A new leader extends all leases.
   const uint64_t term = its->header().raft_term();
   if (std::exchange(lease->term, term) != term || left > ttl) lease->latest = Time::max();
+  lease->was_idle |= left < ttl / 2;
   if (left > ttl || left < 0s) return std::nullopt;
   lease->earliest = asked + left;
   if (lease->earliest - kExpirySlack > lease->latest) {
@@ -76,16 +77,15 @@ Failure EtcdRenewals::read(etcd::Client& client, const kv::Strings& prefixes, ui
     lease->latest = Time::max();
   }
   lease->latest = std::min(lease->latest, now() + left + 1s);
-  lease->was_idle |= left < ttl / 2;
   return std::nullopt;
 }
 
-Failure EtcdRenewals::renew(etcd::Client& client, bool all) {
+Failure EtcdRenewals::renew(etcd::Client& client) {
   std::vector<uint64_t> due;
   // If renewing is slow, keeping the leases matters more than observing them.
   const Time horizon = observed_ + std::max(renewal_time_ - kReadingTime, 0ms);
   for (auto& [id, lease] : leases_) {
-    if (!all && lease.earliest >= horizon + std::max(lease.ttl / 2, 1s)) continue;
+    if (lease.earliest >= horizon + std::max(lease.ttl / 2, 1s)) continue;
     due.push_back(id);
     lease.latest = Time::max();
   }

@@ -39,9 +39,9 @@ class EtcdRenewals {
  public:
   // Lists the leases, and reads the remaining time of as many as fit into a moment.
   Failure observe(etcd::Client& client, const kv::Strings& prefixes);
-  // Renews all leases, or those that may have less than half of their TTL left.  Renewing the
-  // others would hide their holders.  Call observe() first.
-  Failure renew(etcd::Client& client, bool all);
+  // Renews the leases that may have less than half of their TTL left.  Renewing the others would
+  // hide their holders.  Call observe() first.
+  Failure renew(etcd::Client& client);
 
   LeaseTtls ttls() const;
   LeaseFindings findings() const;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <thread>
 
+#include <etcd/maintenance.pb.h>
 #include <fmt/format.h>
 
 #include "etcd/state.hpp"
@@ -17,6 +18,27 @@ namespace {
 
 // etcd's writers count as stopped after this time without a change.
 constexpr std::chrono::seconds kQuietTime{1};
+// "kvstore" in ASCII.  An alarm names a member, but etcd accepts any id.
+constexpr uint64_t kAlarmMember = 0x6b7673746f7265;
+
+// Unlike NOSPACE, the alarm CORRUPT also refuses deletes, and keeps leases from ending.  It passes
+// through etcd's log, so no member applies a later write.  Returns true if it is raised.
+client::Result<bool> call_alarm(Side& side, etcdserverpb::AlarmRequest::AlarmAction action) {
+  etcdserverpb::AlarmRequest request;
+  request.set_action(action);
+  request.set_memberid(kAlarmMember);
+  request.set_alarm(etcdserverpb::CORRUPT);
+  const auto response = side.etcd_client().call<etcdserverpb::AlarmResponse>(
+      "/etcdserverpb.Maintenance/Alarm", request);
+  if (!response) return response.error();
+  return !response->alarms().empty();
+}
+
+// Also reads etcd's final revision.
+Failure raise_alarm(Side& side) {
+  const Failure failed = failure_of(call_alarm(side, etcdserverpb::AlarmRequest::ACTIVATE));
+  return failed ? failed : side.refresh();
+}
 
 // Applies an event that is not in the feed, while a running mirror may move the position.
 Failure apply_event(Side& standby, const kv::SystemEvent& event) {
@@ -42,10 +64,11 @@ Failure copy_etcd_rules(Side& from, Side& to) {
   return apply_event(to, event);
 }
 
-// The feed misses the newest leases, and the new TTL of an id that was granted again.
+// The feed misses the newest grants and revocations, and the new TTL of an id that was granted
+// again.
 Failure copy_etcd_ttls(EtcdLeaseKeeper& keeper, Side& to, const LeaseTtls& expected,
                        const Log& log) {
-  auto ttls = keeper.renew_all();
+  auto ttls = keeper.finish();
   if (!ttls) return ttls.error();
   std::erase_if(*ttls, [](const auto& lease) { return lease.second == 0; });
   const auto ended = std::ranges::count_if(
@@ -53,18 +76,28 @@ Failure copy_etcd_ttls(EtcdLeaseKeeper& keeper, Side& to, const LeaseTtls& expec
   if (ended != 0) log(fmt::format("Warning: {} of etcd's leases ended during the switch.", ended));
   const auto copied = to.cluster().client().list_leases();
   if (!copied) return copied.error();
+  kv::SystemEvent event;
   for (const client::Lease& lease : copied->leases) {
     const auto found = ttls->find(lease.id);
-    if (found != ttls->end() && std::chrono::milliseconds(found->second) == lease.ttl)
+    if (found == ttls->end()) {
+      event.add(kv::lease_key(lease.id), "");
+    } else if (std::chrono::milliseconds(found->second) == lease.ttl) {
       ttls->erase(found);
+    }
   }
-  kv::SystemEvent event;
   for (const auto& [id, ttl_ms] : *ttls)
     event.add(kv::lease_key(id), kv::encode_lease({ttl_ms, 1}));
   return apply_event(to, event);
 }
 
-Failure complete_copy(Side& from, Side& to, const Log& log) {
+Failure copy_keys_and_rules(Side& from, Side& to) {
+  Failure failed = catch_up(from.source(), to);
+  if (failed || (failed = to.refresh())) return failed;
+  return copy_etcd_rules(from, to);
+}
+
+// Finds every reason for a refusal while etcd still works.
+Failure check_copy(Side& from, Side& to, const Log& log) {
   if (Failure failed = check_can_write(from, to)) return failed;
   const client::Result<Comparison> equal = compare_sides(from, to);
   if (!equal) return equal.error();
@@ -74,10 +107,19 @@ Failure complete_copy(Side& from, Side& to, const Log& log) {
         "Warning: the longest key has {} bytes. Raise limits.key_bytes_max on the servers.",
         equal->longest_key_bytes));
   }
-  // The previous page may have added a lease that etcd lacks.  The next one removes it.
-  Failure failed = catch_up(from.source(), to);
-  if (failed || (failed = to.refresh())) return failed;
-  return copy_etcd_rules(from, to);
+  return copy_keys_and_rules(from, to);
+}
+
+Failure take_over(Side& from, Side& to, EtcdLeaseKeeper& keeper, const LeaseTtls& leases,
+                  const Log& log) {
+  from.options().etcd->has_alarm = true;
+  if (Failure failed = raise_alarm(from)) return failed;
+  log(fmt::format("etcd refuses writes after revision {}, because of its alarm CORRUPT.",
+                  from.status().head.revision));
+  log("If this command is interrupted, run it again.");
+  Failure failed = copy_keys_and_rules(from, to);
+  if (failed || (failed = copy_etcd_ttls(keeper, to, leases, log))) return failed;
+  return promote_at(to, from.status().head);
 }
 
 Error still_changes(Side& standby) {
@@ -122,11 +164,15 @@ void warn_of_root(const client::ClientOptions& from, const client::ClientOptions
 }  // namespace
 
 Failure switch_etcd(Side& from, Side& to, std::chrono::milliseconds patience, const Log& log) {
+  const client::Result<bool> has_alarm = call_alarm(from, etcdserverpb::AlarmRequest::GET);
+  if (!has_alarm) return has_alarm.error();
+  from.options().etcd->has_alarm = *has_alarm;
   const client::CancelToken cancel;
   client::Result<etcd::Client> renewer = from.etcd_client().sibling(cancel);
   if (!renewer) return renewer.error();
   renewer->prefer_leader();  // a follower forwards one renewal at a time
-  EtcdLeaseKeeper keeper(std::move(*renewer), cancel, to.status().peer.prefixes);
+  // During the alarm, no lease ends, and the renewal of an expired one would hang.
+  EtcdLeaseKeeper keeper(std::move(*renewer), cancel, /*renews=*/!*has_alarm);
   const auto leases = keeper.start();
   if (!leases) return leases.error();
 
@@ -141,15 +187,13 @@ Failure switch_etcd(Side& from, Side& to, std::chrono::milliseconds patience, co
     const bool is_late = Clock::now() > deadline;
     if (revision == before && found.renewed.count == 0 && !found.needs_time &&
         (is_late || !found.has_unknown_lock)) {
-      if ((failed = complete_copy(from, to, log)) ||
-          (failed = copy_etcd_ttls(keeper, to, *leases, log)))
-        return failed;
+      if ((failed = check_copy(from, to, log))) return failed;
       found = keeper.findings();
       if ((failed = from.refresh())) return failed;
       if (revision == before && found.renewed.count == 0) {
         warn_of_leases(found, log);
         warn_of_root(from.options().client, to.options().client, log);
-        return promote_at(to, from.status().head);
+        return take_over(from, to, keeper, *leases, log);
       }
     }
     if (is_late && revision != before) return still_changes(to);
@@ -162,11 +206,39 @@ Failure switch_etcd(Side& from, Side& to, std::chrono::milliseconds patience, co
   }
 }
 
-void warn_of_renewals(Side& former, const Side& primary) {
+Failure finish_etcd_switch(Side& from, const Side& to) {
+  const bool is_done = std::exchange(from.options().etcd->has_alarm, false);
+  const uint64_t left_at = to.status().position.revision;
+  // An etcd that has changed may be in use again.
+  if (!is_done && from.status().head.revision == left_at) {
+    if (Failure failed = raise_alarm(from)) return failed;
+  }
+  if (from.status().head.revision == left_at) return std::nullopt;
+  return refusal(
+      fmt::format("{} took over at revision {}, and lacks etcd's changes since then: copy etcd to "
+                  "a new cluster",
+                  to.address(), left_at));
+}
+
+client::Result<std::string> fence_etcd(Side& former, const Side& primary) {
   EtcdContext& context = *former.options().etcd;
-  if (context.renewals.observe(former.etcd_client(), primary.status().peer.prefixes)) return;
-  const LeaseGroup renewed = context.renewals.findings().renewed;
-  if (renewed.count != 0) context.warn(still_renewed(renewed));
+  const kv::MirrorSide& its = primary.status();
+  // The alarm would also stop the keys outside the prefixes.
+  if (its.promotion == kv::Promotion::kFailover && its.peer.prefixes.empty() &&
+      !context.has_alarm) {
+    if (Failure failed = raise_alarm(former)) return *failed;
+    context.has_alarm = true;
+    context.log("etcd refuses writes now, because of its alarm CORRUPT");
+  }
+  if (!context.renewals.observe(former.etcd_client(), its.peer.prefixes)) {
+    const LeaseGroup renewed = context.renewals.findings().renewed;
+    if (renewed.count != 0) context.warn(still_renewed(renewed));
+  }
+  const uint64_t revision = former.status().head.revision;
+  if (revision == its.position.revision)
+    return primary.address() + " is the primary now: stop etcd and this mirror";
+  return fmt::format("warning: etcd has changed since the move at revision {}, and is at {}",
+                     its.position.revision, revision);
 }
 
 }  // namespace kvstore::mirror

@@ -1,4 +1,4 @@
-// The planned switch from etcd, which cannot be made to refuse writes.
+// The planned switch from etcd, and the alarm that then makes etcd refuse writes.
 #pragma once
 
 #include <chrono>
@@ -8,11 +8,16 @@
 
 namespace kvstore::mirror {
 
-// Waits up to `patience` for etcd's writers and lease holders to stop, compares both sides, and
-// promotes `to`.
+// Waits up to `patience` for etcd's writers and lease holders to stop, compares both sides, raises
+// the alarm, and promotes `to`.
 Failure switch_etcd(Side& from, Side& to, std::chrono::milliseconds patience, const Log& log);
 
-// Call it repeatedly after the move.  Logs a warning if a client still renews a lease in etcd.
-void warn_of_renewals(Side& former, const Side& primary);
+// For a switch that has promoted `to`.  Succeeds if etcd refuses writes, and has none that `to`
+// lacks.
+Failure finish_etcd_switch(Side& from, const Side& to);
+
+// Call it repeatedly once `primary` has taken over.  Raises the alarm after a failover, and logs a
+// warning if a client still renews a lease in etcd.  Returns a line about etcd's state.
+client::Result<std::string> fence_etcd(Side& former, const Side& primary);
 
 }  // namespace kvstore::mirror

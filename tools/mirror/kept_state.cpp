@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "backup/directory.hpp"
+#include "common/plaintext.hpp"
 #include "common/process.hpp"
 #include "seal/sealed_file.hpp"
 #include "wire/handshake.hpp"
@@ -72,11 +73,11 @@ Status remove_oldest(const std::string& folder) {
 }  // namespace
 
 client::Result<std::string> keep_state(Cluster& standby, const KeepOptions& options) {
-  const client::Result<kv::MirrorStatus> its = standby.status();
-  if (!its) return its.error();
-  if (!its->stores_plaintext && !options.key)
-    return refusal("it is encrypted, or its version does not tell: pass --key-file, or upgrade it",
-                   "not_kept");
+  if (!options.key && !options.allows_plaintext) {
+    if (Failure failed = tools::check_plaintext(standby.client()))
+      return failed->code == tools::kPlaintextRefused ? refusal(failed->message, "not_kept")
+                                                      : *failed;
+  }
   const Result<std::string> root =
       options.directory.empty() ? default_directory() : Result<std::string>(options.directory);
   Result<tools::ScratchFile> file = root ? tools::ScratchFile::create() : root.status();

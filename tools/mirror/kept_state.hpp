@@ -9,8 +9,9 @@
 namespace kvstore::mirror {
 
 struct KeepOptions {
-  std::string directory;  // empty: a private one in TMPDIR
-  seal::KeyPtr key;       // null: the files are not encrypted
+  std::string directory;          // empty: a private one in TMPDIR
+  seal::KeyPtr key;               // null: the files are not encrypted
+  bool allows_plaintext = false;  // even for an encrypted standby
 };
 
 // Stores a snapshot durably, removes the standby's oldest ones, and returns the path.  If it cannot

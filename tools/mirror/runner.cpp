@@ -168,6 +168,7 @@ class Runner {
       return target.take(kv::reverse_step(source.status(), target.status())).value_or(look_again());
     if (source.status().role == kv::MirrorRole::kCopying)
       return waiting("the source is still waiting for its own first copy");
+    if (Failure failed = check_encryption(source, target)) return *failed;
     if (action == kStart || action == kMove) return start(pairing);
     if (Failure failed = claim(target)) return *failed;
     const client::Result<bool> is_ahead =
@@ -267,15 +268,9 @@ class Runner {
   }
 
   Error fence(Side& former, const Side& primary) {
-    if (former.options().is_etcd) warn_of_renewals(former, primary);
-    const uint64_t left_at = primary.status().position.revision;
-    if (former.options().is_etcd && former.status().head.revision == left_at)
-      return waiting(primary.address() + " is the primary now: stop etcd and this mirror");
     if (former.options().is_etcd) {
-      return waiting(
-          fmt::format("warning: etcd has changed since the move at revision {}, and is "
-                      "at {}: a client still writes to it, or its leases have expired",
-                      left_at, former.status().head.revision));
+      const client::Result<std::string> state = fence_etcd(former, primary);
+      return state ? waiting(*state) : state.error();
     }
     const kv::MirrorSide& status = former.status();
     const auto step = kv::fence_step(primary.status(), status);

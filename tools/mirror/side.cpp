@@ -5,9 +5,27 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "common/plaintext.hpp"
 #include "lib/cluster_pin.hpp"
 
 namespace kvstore::mirror {
+namespace {
+
+// Returns the status at each listed server that responds, if there are several.
+std::vector<kv::MirrorSide> read_each_server(const Side& side) {
+  constexpr std::chrono::seconds kNodeTimeout{2};
+  std::vector<kv::MirrorSide> found;
+  SideOptions one = side.options();
+  if (one.client.servers.size() == 1) return found;
+  one.client.timeout = kNodeTimeout;
+  for (const std::string& server : side.options().client.servers) {
+    one.client.servers = {server};
+    if (const auto node = Side::open(one)) found.emplace_back(node->status()).address = server;
+  }
+  return found;
+}
+
+}  // namespace
 
 std::string SideOptions::address() const {
   std::vector<std::string> servers = client.servers;
@@ -114,24 +132,40 @@ Failure check_no_failover(const Side& first, const Side& second) {
 }
 
 Failure check_can_write(const Side& source, Side& standby) {
-  constexpr std::chrono::seconds kNodeTimeout{2};
   // The leader refuses this while a disk is nearly full.  No store has the version.
   Failure failed = standby.cluster().take(kv::ApplyStep{UINT64_MAX});
   if (failed && failed->code != "mirror_changed") return failed;
   // Each node has its own quota, and any of them may lead.
-  SideOptions one = standby.options();
-  one.client.timeout = kNodeTimeout;
   client::Result<kv::MirrorStatus> status = standby.cluster().status();
   if (!status) return status.error();
-  for (const std::string& server : standby.options().client.servers) {
-    if (!status->put_error.empty() || standby.options().client.servers.size() == 1) break;
-    one.client.servers = {server};
-    if (const auto node = Side::open(one); node && !node->status().put_error.empty())
-      status->put_error = fmt::format("at {}, {}", server, node->status().put_error);
+  for (const kv::MirrorSide& node : read_each_server(standby)) {
+    if (status->put_error.empty() && !node.put_error.empty())
+      status->put_error = fmt::format("at {}, {}", node.address, node.put_error);
   }
   if (status->put_error.empty() || status->put_error == source.status().put_error)
     return std::nullopt;
   return refusal(status->put_error, "no_space");
+}
+
+client::Result<bool> needs_encryption(Side& side) {
+  if (side.options().is_etcd || side.options().allows_plaintext) return false;
+  return tools::is_encrypted(side.cluster().client());
+}
+
+Failure check_encryption(Side& source, Side& standby) {
+  const client::Result<bool> is_needed = needs_encryption(source);
+  if (!is_needed || !*is_needed) return failure_of(is_needed);
+  std::vector<kv::MirrorSide> nodes = read_each_server(standby);
+  nodes.push_back(standby.status());
+  for (const kv::MirrorSide& node : nodes) {
+    if (!node.stores_plaintext) continue;
+    return refusal(
+        fmt::format("{} is encrypted, but {} is not: give its nodes encryption.key, or pass "
+                    "--allow-plaintext",
+                    source.address(), node.address),
+        tools::kPlaintextRefused);
+  }
+  return std::nullopt;
 }
 
 Failure check_permission(Side& side) {

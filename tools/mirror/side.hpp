@@ -13,6 +13,7 @@ struct SideOptions {
   client::ClientOptions client;
   bool is_etcd = false;
   std::shared_ptr<EtcdContext> etcd = {};  // required for etcd
+  bool allows_plaintext = false;           // its values may go to a place without encryption
 
   // Returns the servers and the keyspace, for messages.
   std::string address() const;
@@ -66,6 +67,11 @@ Failure refresh_both(Side& first, Side& second);
 std::string both_promoted(const std::string& first, const std::string& second);
 // Fails if one side was promoted in place of the other, which has not rejoined.
 Failure check_no_failover(const Side& first, const Side& second);
+
+// Returns true if the values of this cluster must not go to a place without encryption.
+client::Result<bool> needs_encryption(Side& side);
+// Fails if they would, at one of the standby's servers.
+Failure check_encryption(Side& source, Side& standby);
 
 // Fails unless the caller may send steps.
 Failure check_permission(Side& side);

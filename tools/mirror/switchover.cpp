@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "mirror/etcd_context.hpp"
 #include "mirror/etcd_switch.hpp"
 #include "mirror/pump.hpp"
 
@@ -30,7 +31,7 @@ Failure check_switch(const Side& from, const Side& to) {
     return refusal("the source has lost changes that the standby has: see 'mirror status'");
   if (to.status().role == kv::MirrorRole::kCopying)
     return refusal("the first copy is not complete: let 'mirror run' finish it");
-  if (!to.status().peer.prefixes.empty() && !from.options().is_etcd)
+  if (!to.status().peer.prefixes.empty())
     return refusal(
         "a copy of prefixes cannot replace its source: stop their writers, and use 'mirror promote "
         "--detach'");
@@ -76,16 +77,13 @@ Failure try_switch(Side& from, Side& to, std::chrono::milliseconds patience, con
   Failure failed = refresh_both(to, from);
   if (!failed && !to.has_left(from, kv::Promotion::kSwitch)) {
     failed = check_switch(from, to);
+    if (!failed) failed = check_encryption(from, to);
     if (!failed)
       failed = from.options().is_etcd ? switch_etcd(from, to, patience, log)
                                       : switch_kvstore(from, to, log);
   }
   if (failed || (failed = refresh_both(to, from))) return failed;
-  if (from.options().is_etcd) {
-    if (from.status().head.revision != to.status().position.revision)
-      log("Warning: etcd has changed since the switch. These changes are not copied.");
-    return std::nullopt;
-  }
+  if (from.options().is_etcd) return finish_etcd_switch(from, to);
   if (from.status().is_primary())
     return refusal(from.address() + " was promoted again meanwhile: see 'mirror status'");
   const bool must_follow =
@@ -116,6 +114,11 @@ Failure switch_over(Side& from, Side& to, std::chrono::milliseconds patience, co
   if (failed && (failed->kind != client::ErrorKind::kRefused || failed->code == "no_space") &&
       from.status().role == kv::MirrorRole::kDemoted)
     failed->message += "; the old primary already refuses writes, so run this command again";
+  if (failed && from.options().is_etcd && from.options().etcd->has_alarm) {
+    failed->message +=
+        "; etcd may already refuse writes, so run this command again. To stay with etcd, check "
+        "that 'mirror status' shows a standby, and run 'etcdctl alarm disarm'";
+  }
   return failed;
 }
 

@@ -8,8 +8,8 @@
 
 namespace kvstore::mirror {
 
-// Continues wherever an earlier call was interrupted, and needs no running mirror.  etcd cannot be
-// made to refuse writes, so it waits up to `patience` for its writers to stop.
+// Continues wherever an earlier call was interrupted, and needs no running mirror.  The clients of
+// etcd do not follow a switch, so it waits up to `patience` for them to stop.
 Failure switch_over(Side& from, Side& to, std::chrono::milliseconds patience, const Log& log);
 
 }  // namespace kvstore::mirror

@@ -17,9 +17,12 @@ namespace {
 namespace auth = kv::auth;
 using Names = std::set<std::string>;
 
-void warn_of(const Names& names, Bytes text, ExportReport* report) {
-  if (!names.empty())
-    report->warnings.push_back(fmt::format("{}: '{}'", text, fmt::join(names, "', '")));
+std::string with_names(Bytes text, const Names& names) {
+  return fmt::format("{}: '{}'", text, fmt::join(names, "', '"));
+}
+
+void report_loss(const Names& names, Bytes text, ExportReport* report) {
+  if (!names.empty()) report->add_loss(with_names(text, names));
 }
 
 std::string encode_role(const auth::Role& role) {
@@ -53,8 +56,8 @@ void write_roles(const auth::Rules& rules, BoltWriter* bolt, ExportReport* repor
     if (std::ranges::any_of(role->permissions, grants)) granting.insert(name);
   }
   bolt->end_bucket("authRoles");
-  warn_of(capable, "etcd has no capabilities, so these roles lose theirs", report);
-  warn_of(granting, "etcd has no permission 'grant', so these roles lose it", report);
+  report_loss(capable, "etcd has no capabilities, so these roles lose theirs", report);
+  report_loss(granting, "etcd has no permission 'grant', so these roles lose it", report);
 }
 
 std::string encode_user(const auth::Rules& rules, const auth::User& user, Bytes hash,
@@ -89,11 +92,13 @@ void write_users(const auth::Rules& rules, Bytes root_hash, BoltWriter* bolt,
       report->warnings.emplace_back("root has no password: start etcd with --client-cert-auth");
   }
   bolt->end_bucket("authUsers");
-  warn_of(with_other_hash,
-          "etcd cannot check yescrypt password hashes, so these users need 'etcdctl user passwd'",
-          report);
-  warn_of(with_keys, "etcd has no service keys, so these users need a password or a certificate",
-          report);
+  if (!with_other_hash.empty()) {
+    report->warnings.push_back(with_names(
+        "etcd cannot check yescrypt password hashes, so these users need 'etcdctl user passwd'",
+        with_other_hash));
+  }
+  report_loss(with_keys,
+              "etcd has no service keys, so these users need a password or a certificate", report);
 }
 
 }  // namespace
@@ -108,7 +113,7 @@ Status write_auth_buckets(kv::View* view, Bytes root_hash, BoltWriter* bolt, Exp
   report->roles = rules.roles().size();
   report->is_auth_on = rules.mode() == auth::Mode::kOn;
   if (rules.mode() == auth::Mode::kObserve)
-    report->warnings.emplace_back("etcd has no auth mode 'observe', so auth is off");
+    report->add_loss("etcd has no auth mode 'observe', so auth is off");
   std::string revision;
   append_be64(&revision, std::max<uint64_t>(rules.revision(), 1));
   bolt->add("authEnabled", std::string(1, report->is_auth_on ? '\1' : '\0'));

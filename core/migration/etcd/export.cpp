@@ -30,12 +30,15 @@ Status warn_of_omissions(kv::View& view, ExportReport* report) {
   const auto warn_if = [&](bool applies, std::string text) {
     if (applies) report->warnings.push_back(std::move(text));
   };
-  warn_if(!namespaces->empty(),
+  const auto lose_if = [&](bool applies, std::string text) {
+    if (applies) report->add_loss(std::move(text));
+  };
+  lose_if(!namespaces->empty(),
           fmt::format("etcd has no namespaces, so their quotas are dropped ({} in all)",
                       namespaces->size()));
-  warn_if(usage->space.keys_max != 0 || usage->space.bytes_max != 0,
+  lose_if(usage->space.keys_max != 0 || usage->space.bytes_max != 0,
           "the quota of the keyspace is dropped: see etcd's --quota-backend-bytes");
-  warn_if((*catalog)->version != 0,
+  lose_if((*catalog)->version != 0,
           "this is only the keyspace 'default': any other needs its own snapshot and its own etcd");
   warn_if(!alarms->empty(), "the active alarms are dropped, so etcd accepts all writes");
   warn_if(!mirror->is_primary(),
@@ -65,7 +68,7 @@ Result<kv::Revisions> exportable_revisions(kv::View& view, const OnStep& on_step
     if (entry.deletes && entry.puts) last = entry.at.revision;
   }
   if (last == 0) return revisions;
-  report->warnings.push_back(fmt::format(
+  report->add_loss(fmt::format(
       "revision {} deletes a key and creates it again, which etcd cannot hold, so the earlier "
       "history is dropped",
       last));

@@ -37,7 +37,7 @@ Result<TtlLeases> write_lease_bucket(kv::View* view, BoltWriter* bolt, ExportRep
   bolt->end_bucket("lease");
   report->leases = seconds.size();
   const auto warn = [&](uint64_t count, Bytes text) {
-    if (count != 0) report->warnings.push_back(fmt::format("{} ({} in all)", text, count));
+    if (count != 0) report->add_loss(fmt::format("{} ({} in all)", text, count));
   };
   warn(of_ttls.size(), "etcd has no TTLs of keys, so each becomes a lease");
   warn(rounded, "etcd counts whole seconds, so some TTLs are rounded up");

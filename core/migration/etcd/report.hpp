@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace kvstore::etcd {
@@ -18,8 +19,13 @@ struct ExportReport {
   bool is_auth_on = false;
   // Auth is on, and root has a password or service keys, but none that etcd accepts.
   bool locks_root_out = false;
-  // One line for each kind of loss.  They name users and roles, but no keys, so they can be logged.
+  // They name users and roles, but no keys, so they can be logged.
   std::vector<std::string> warnings;
+  // A warning about something that the file lacks, unlike a snapshot of kvstore.  Empty if all
+  // warnings concern only its use in etcd.
+  std::string loss;
+
+  void add_loss(std::string warning) { loss = warnings.emplace_back(std::move(warning)); }
 };
 
 }  // namespace kvstore::etcd

@@ -24,6 +24,7 @@ struct kvs_blob {
   bool has_slot = false;  // it counts against snapshot.downloads_max
   kvstore::sdk::FairShare::Claim claim;
   bool is_for_etcd = false;
+  bool must_be_whole = false;  // where etcd's format would lose data, kvstore's replaces it
   std::unique_ptr<kvstore::kv::View> view;
   std::optional<kvstore::etcd::Export> database;        // if set, used instead of `frames`
   std::optional<kvstore::wire::SnapshotFrames> frames;  // reads from the view
@@ -67,9 +68,17 @@ Status begin_etcd_database(kvs_blob* b) {
   };
   const Result<etcd::ExportReport> report =
       b->database.emplace(b->view.get(), etcd::ExportOptions{.on_step = check_running}).prepare();
+  const bool is_whole = report && report->loss.empty();
+  if (b->must_be_whole && !is_whole && report.status().code() != Code::kCancelled) {
+    KVS_LOG(kWarn, "node", "snapshot in kvstore's format, which etcdutl cannot read; in etcd's: {}",
+            report ? report->loss : "a value is too large or unreadable");
+    b->database.reset();
+    return Status();
+  }
   if (!report) return report.status();
-  for (const std::string& warning : report->warnings)
-    KVS_LOG(kWarn, "node", "snapshot in etcd's format: {}", warning);
+  for (const std::string& warning : report->warnings) {
+    if (!b->must_be_whole) KVS_LOG(kWarn, "node", "snapshot in etcd's format: {}", warning);
+  }
   // A refusal would leave the cluster without backups.
   if (report->locks_root_out) {
     KVS_LOG(kWarn, "node",
@@ -97,11 +106,8 @@ Status begin(kvs_blob* b) {
   Result<std::string> header =
       begin_snapshot_file(b->view.get(), node->identity, parts.clock->wall_ms(), &b->frames);
   if (!header) return header.status();
-  if (!b->is_for_etcd) {
-    b->piece = std::move(*header);
-  } else if (Status s = begin_etcd_database(b); !s.ok()) {
-    return s;
-  }
+  if (Status s = b->is_for_etcd ? begin_etcd_database(b) : Status(); !s.ok()) return s;
+  if (!b->database) b->piece = std::move(*header);
   b->audit.finish(revisions->current);
   return Status();
 }
@@ -144,11 +150,13 @@ kvs_status engine_blob_open(void* ctx, const kvs_call* call, const char* what, k
   Engine& engine = frontend->engine();
   const Result<kvs_call> c = call_from_abi(call);
   if (!c) return plugin::fill_error(err, c.status());
-  const bool is_for_etcd = Bytes(what) == "etcd-database";
+  const bool must_be_whole = Bytes(what) == "etcd-database-or-snapshot";
+  const bool is_for_etcd = must_be_whole || Bytes(what) == "etcd-database";
   if (Bytes(what) != "snapshot" && !is_for_etcd) {
     return plugin::fill_error(
-        err, Status(Code::kUnsupported,
-                    "unknown download: only 'snapshot' and 'etcd-database' are supported"));
+        err,
+        Status(Code::kUnsupported,
+               "unknown download: use 'snapshot', 'etcd-database' or 'etcd-database-or-snapshot'"));
   }
   if (engine.blobs_stopped()) {
     return plugin::fill_error(err, Status(Code::kCancelled, "the node is shutting down"));
@@ -157,6 +165,7 @@ kvs_status engine_blob_open(void* ctx, const kvs_call* call, const char* what, k
   blob->owner = engine.parts().owner.lock();
   blob->engine = &engine;
   blob->is_for_etcd = is_for_etcd;
+  blob->must_be_whole = must_be_whole;
   blob->audit = frontend->audit(*c, AuditAction::kSnapshot);
   blob->meter = frontend->meter(*c, "snapshot", RequestMeter::Kind::kExempt);
   blob->used_ms = engine.parts().clock->now_ms();

@@ -30,7 +30,10 @@ Result<bool> holds(const plugin::LogStore& log, const kvs_log_state& state, raft
   if (id.index.value < state.base.index || id.index.value > state.last.index) return false;
   Result<uint64_t> term = log.term(id.index.value);
   if (!term) return term.status();  // a read error must not look like a short log
-  return *term == id.term.value;
+  if (*term == id.term.value) return true;
+  // Nor must a damaged term, which only the checksum of its entry reveals.
+  const Status intact = read_whole_log(log, [](const raft::Entry&) { return Status(); });
+  return intact.ok() ? Result<bool>(false) : intact;
 }
 
 }  // namespace

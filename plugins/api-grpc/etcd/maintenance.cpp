@@ -120,10 +120,10 @@ Task<> hash_latest(Call& call, const pb::HashRequest&, pb::HashResponse* respons
 
 sdk::Download open_snapshot(Call& call) {
   const kvs_call caller = engine_call(call);
-  if (!call.context().options.etcd_snapshots) return call.context().engine.snapshot(caller);
+  const std::string& what = call.context().options.etcd_snapshot;
   const kvs_engine* const engine = call.context().engine.table();
   kvs_blob* blob = nullptr;
-  sdk::call_engine(engine->blob_open, engine->ctx, &caller, "etcd-database", &blob);
+  sdk::call_engine(engine->blob_open, engine->ctx, &caller, what.c_str(), &blob);
   return {engine, blob};
 }
 

@@ -1,0 +1,48 @@
+"""Goal: the values of an encrypted cluster reach no plain standby or file, unless that is asked for.
+
+Method: mirrors between real clusters, of which some nodes have a key.
+"""
+from harness import Cluster, equal
+from keyspaces.spaces import encrypted_node
+from mirrors import Mirror, await_copy, copy_once, keys, mirror, put, status
+
+ALLOW = "--allow-plaintext"
+
+
+def test_a_standby_needs_a_key_on_every_node() -> None:
+    partly = encrypted_node(2)
+    del partly[1].settings["encryption.key"]
+    with encrypted_node() as source, partly, encrypted_node() as sealed:
+        put(source, "secret")
+        for flags in [], ["--force"], ["--prefix=s"]:
+            assert ALLOW in mirror("run", source, partly, *flags, code=5)
+        equal((status(partly)["role"], keys(partly)), ("primary", []))
+        copy_once(source, sealed)
+        equal(keys(sealed), ["secret"])
+
+
+def test_an_existing_standby_a_switch_and_its_reversal() -> None:
+    with encrypted_node() as sealed, Cluster() as plain:
+        copy_once(sealed, plain, ALLOW)
+        put(sealed, "secret")
+        for verb in "run", "switch":
+            assert ALLOW in mirror(verb, sealed, plain, code=5)
+        equal((status(sealed)["role"], keys(plain)), ("primary", []))
+        mirror("switch", sealed, plain, ALLOW)
+        with Mirror(sealed, plain):
+            put(plain, "public")
+            await_copy(plain, sealed)
+        mirror("switch", plain, sealed)
+        assert ALLOW in mirror("run", plain, sealed, code=5)
+
+
+def test_the_lost_writes_of_a_rejoin() -> None:
+    with encrypted_node() as old, encrypted_node() as new:
+        copy_once(old, new)
+        put(old, "secret")
+        mirror("promote", None, new, "--yes")
+        file = old.dir / "lost"
+        assert ALLOW in mirror("rejoin", new, old, "--output", file, code=5)
+        equal((status(old)["role"], list(old.dir.glob("lost*"))), ("primary", []))
+        mirror("rejoin", new, old, "--output", file, ALLOW)
+        assert "secret" in file.read_text()
