@@ -3,11 +3,14 @@
 
 #include <algorithm>
 #include <fstream>
+#include <set>
 
 #include <fmt/format.h>
+#include <sys/stat.h>
 
 #include "all_keyspaces.hpp"
 #include "backup/agent/agent.hpp"
+#include "backup/agent/owners.hpp"
 #include "backup/retention.hpp"
 #include "display.hpp"
 #include "event_loop.hpp"
@@ -70,9 +73,12 @@ Json catalog_document(const backup::Catalog& catalog) {
 // Kubernetes keeps 4 KiB of a container's termination message.
 Status write_periods(const backup::Contents& contents, const std::string& path) {
   constexpr ptrdiff_t kPeriodsMax = 25;
-  if (contents.clusters.size() != 1)
+  std::vector<backup::Catalog> clusters = contents.clusters;
+  if (clusters.size() > 1)
+    std::erase_if(clusters, [](const backup::Catalog& one) { return !one.keyspace.empty(); });
+  if (clusters.size() != 1)
     return invalid("the location has several clusters, so --periods-file needs --cluster");
-  Json periods = catalog_document(contents.clusters.front())["periods"];
+  Json periods = catalog_document(clusters.front())["periods"];
   if (std::ssize(periods) > kPeriodsMax)
     periods.erase(periods.begin(), periods.end() - kPeriodsMax);
   return std::ofstream(path) << periods.dump() << '\n'
@@ -181,6 +187,23 @@ int list_all_keyspaces(const Options& options, Io& io) {
   return listed.ok() ? kExitDone : fail_locally(options, io, listed.message());
 }
 
+// Returns the keyspaces of the newest manifest that have no base.  They may not even have a folder.
+Result<std::vector<std::string>> keyspaces_without_base(backup::Destination& destination,
+                                                        const backup::Contents& contents) {
+  const backup::Catalog& newest =
+      *std::ranges::max_element(contents.clusters, {}, [](const backup::Catalog& one) {
+        return one.manifests.empty() ? 0 : one.manifests.back().time_ms;
+      });
+  std::vector<std::string> names;
+  if (newest.manifests.empty()) return names;
+  const auto manifest = backup::read_manifest(destination, newest, newest.manifests.back());
+  if (!manifest) return manifest.status();
+  for (const backup::ManifestEntry& keyspace : *manifest) {
+    if (contents.of(keyspace.cluster).bases.empty()) names.push_back(keyspace.name);
+  }
+  return names;
+}
+
 int run_backup_list(const Options& options, client::Client&, Io& io) {
   if (options.all_keyspaces) return list_all_keyspaces(options, io);
   const auto destination = backup::Destination::open(options.backup.destination);
@@ -202,35 +225,121 @@ int run_backup_list(const Options& options, client::Client&, Io& io) {
   } else {
     print_contents(*contents, io);
   }
-  return kExitDone;
+  if (!options.keyspace.empty() || !options.cluster.empty()) return kExitDone;
+  // The list is already printed, so these errors are not documents.
+  const auto missing = keyspaces_without_base(**destination, *contents);
+  if (!missing) {
+    io.err << "kvstore-client: backup list: " << escape(missing.status().message()) << '\n';
+    return kExitRefused;
+  }
+  for (const std::string& name : *missing)
+    io.err << "kvstore-client: backup list: keyspace '" << name << "' has no base yet\n";
+  return missing->empty() ? kExitDone : kExitNotFound;
 }
 
-Status prune_backup(const Options& options, const BackupSource& source, Io& io) {
-  const auto files =
-      backup::obsolete_files(source.catalog, *backup::parse_retention(options.backup.keep));
-  const bool dry_run = options.backup.dry_run;
-  if (source.catalog.owners.size() > 1 && !files.empty()) {
-    for (const backup::OwnerFile& file : source.catalog.owners)
-      io.err << "Warning: this overrides the --keep of the backup '" << file.owner << "'.\n";
+struct PrunedFolder {
+  std::string keyspace;
+  backup::Catalog catalog;
+};
+
+// Selects the current keyspaces of the only backup that fits --cluster.
+Result<std::vector<PrunedFolder>> select_folders(const Options& options,
+                                                 backup::Destination& destination, Io& io) {
+  const Result<backup::Contents> contents = options.keyspace.empty()
+                                                ? backup::read_contents(destination)
+                                                : read_backups(options, destination, io);
+  if (!contents) return contents.status();
+  std::vector<backup::Catalog> found = contents->clusters;
+  std::erase_if(found, [&](const backup::Catalog& one) {
+    return !options.cluster.empty() && one.cluster != options.cluster;
+  });
+  const auto is_part = [](const backup::Catalog& one) { return one.manifests.empty(); };
+  const bool is_whole = options.keyspace.empty() && !std::ranges::all_of(found, is_part);
+  if (is_whole) std::erase_if(found, is_part);
+  if (found.empty()) {
+    return invalid(fmt::format("{} has no backups{}: name the destination of 'backup run'",
+                               destination.name(),
+                               options.cluster.empty() ? "" : " of cluster " + options.cluster));
   }
-  if (Status s = dry_run ? Status() : backup::remove_files(*source.destination, files); !s.ok())
-    return s;
-  if (options.format == Format::kJson) {
-    Json paths = Json::array();
-    for (const backup::StoredFile& file : files) paths.push_back(file.path);
-    print_json({{"removed", !dry_run}, {"files", std::move(paths)}}, io.out);
-    return Status();
+  if (found.size() > 1) {
+    return invalid(fmt::format(
+        "{} has backups of {} clusters: find the id with 'backup list', and pass it with --cluster",
+        destination.name(), found.size()));
   }
-  for (size_t i = 0; dry_run && i < files.size(); ++i) io.out << escape(files[i].path) << '\n';
-  io.out << (dry_run ? "Would remove " : "OK removed ") << count_and_size(files, "file") << '\n';
-  return Status();
+  const backup::Catalog& first = found.front();
+  std::vector<PrunedFolder> folders{{first.keyspace.empty() ? "default" : first.keyspace, first}};
+  if (!is_whole) return folders;
+  const auto manifest = backup::read_manifest(destination, first, first.manifests.back());
+  if (!manifest) return manifest.status();
+  for (const backup::ManifestEntry& keyspace : std::span(*manifest).subspan(1))
+    folders.push_back({keyspace.name, contents->of(keyspace.cluster)});
+  return folders;
+}
+
+// Returns the backup whose retention --keep replaces.  Of several, only --name can select one.
+Result<std::string> pruned_backup(const Options& options, std::span<const PrunedFolder> folders) {
+  std::set<std::string> names;
+  for (const PrunedFolder& folder : folders) {
+    for (const backup::OwnerFile& file : folder.catalog.owners) names.insert(file.owner);
+  }
+  const std::string& given = options.backup.name;
+  if (given.empty()) return names.size() == 1 ? *names.begin() : std::string();
+  if (names.empty() || names.contains(given)) return given;
+  return invalid(fmt::format("no backup here has the name '{}': use one of {}", given,
+                             fmt::join(names, ", ")));
+}
+
+// Returns the files that were removed, or that would be with --dry-run.
+Result<std::vector<backup::StoredFile>> prune_folder(const Options& options,
+                                                     backup::Destination& destination,
+                                                     const PrunedFolder& folder,
+                                                     const std::string& name, Io& io) {
+  const auto others = backup::read_owners(destination, folder.catalog, {name});
+  if (!others) return others.status();
+  for (const backup::Owner& other : *others) {
+    io.err << fmt::format("{0}: the backup '{1}' keeps {2}. To prune it, pass --name {1}.\n",
+                          folder.keyspace, other.name, other.kept_text());
+  }
+  auto files = backup::files_to_prune(folder.catalog, *backup::parse_retention(options.backup.keep),
+                                      *others);
+  if (options.backup.dry_run) return files;
+  if (Status s = backup::remove_files(destination, files); !s.ok()) return s;
+  return files;
 }
 
 Status run_backup_prune(const Options& options, Io& io) {
-  if (options.all_keyspaces)
-    return for_each_backup(options, io, std::bind_front(prune_backup, std::cref(options)));
-  const Result<BackupSource> source = open_backup(options, io);
-  return source ? prune_backup(options, *source, io) : source.status();
+  const auto destination = backup::Destination::open(options.backup.destination);
+  if (!destination) return destination.status();
+  const auto folders = select_folders(options, **destination, io);
+  if (!folders) return folders.status();
+  const Result<std::string> name = pruned_backup(options, *folders);
+  if (!name) return name.status();
+  const bool dry_run = options.backup.dry_run;
+  KeyspaceReport report;
+  std::vector<std::string> problems;
+  for (const PrunedFolder& folder : *folders) {
+    const auto files = prune_folder(options, **destination, folder, *name, io);
+    if (!files) {
+      problems.push_back(in_keyspace(folder.keyspace, files.status()).message());
+      continue;
+    }
+    Json document{{"removed", !dry_run}, {"files", Json::array()}};
+    std::string text;
+    for (const backup::StoredFile& file : *files) {
+      document["files"].push_back(file.path);
+      if (dry_run) text += escape(file.path) + '\n';
+    }
+    text += (dry_run ? "Would remove " : "OK removed ") + count_and_size(*files, "file") + '\n';
+    if (folders->size() > 1 || options.all_keyspaces) {
+      report.add(folder.keyspace, document, text);
+    } else {
+      report.document = std::move(document);
+      report.text = std::move(text);
+    }
+  }
+  if (problems.empty() || options.format != Format::kJson)
+    print_result(options, io, report.document, report.text);
+  return problems.empty() ? Status() : invalid(fmt::to_string(fmt::join(problems, "; ")));
 }
 
 int run_backup_run(const Options& options, client::Client&, Io& io) {
@@ -247,11 +356,17 @@ int run_backup_run(const Options& options, client::Client&, Io& io) {
                              .base_interval_min = given.base_min,
                              .changes_interval = given.changes,
                              .token_dir = given.token_dir,
-                             .replaces = given.replaces};
+                             .replaces = given.replaces,
+                             .allows_plaintext = options.allows_plaintext};
   if (!given.keep.empty()) agent.retention = *backup::parse_retention(given.keep);
+  if (!options.keyspace.empty()) {
+    agent.client =
+        backup::keyspace_options(agent.client, given.token_dir, options.keyspace, options.cluster);
+  }
+  ::umask(077);  // rclone would otherwise make its local files readable for all users
   EventLoop signals;
   const auto log = [&io](const std::string& line) { io.err << escape(line) + "\n" << std::flush; };
-  const auto start = options.all_keyspaces ? backup::run_cluster_agent : backup::run_agent;
+  const auto start = options.keyspace.empty() ? backup::run_cluster_agent : backup::run_agent;
   const auto error = start(agent, log, [&](backup::Clock::time_point until) {
     do {
       const std::optional<siginfo_t> signal = signals.wait(until);
@@ -304,9 +419,9 @@ void add_backup_run_command(CLI::App& group, Options& options) {
   add_duration(run, "--changes", given.changes, 50ms, 1h,
                "Time between change files; a disaster can lose the changes of this time")
       ->default_str("10s");
-  add_all_keyspaces(run, options, "Back up every keyspace with its settings, also future ones")
+  add_all_keyspaces(run, options, "Back up every keyspace, even if KVSTORE_KEYSPACE is set")
       ->envname("KVSTORE_BACKUP_ALL_KEYSPACES");
-  add_token_dir(run, options);
+  add_copy_options(run, options);
   add_backup_keep(run, options);
   add_backup_key(run, options);
   run.add_option("--name", given.name,
@@ -332,6 +447,18 @@ void add_backup_run_command(CLI::App& group, Options& options) {
 
 void add_backup_source(CLI::App& command, Options& options) {
   add_backup_destination(command, "--from", options);
+}
+
+void add_copy_options(CLI::App& command, Options& options) {
+  command
+      .add_flag("--allow-plaintext", options.allows_plaintext,
+                "Copy an encrypted cluster without --key-file")
+      ->envname("KVSTORE_ALLOW_PLAINTEXT");
+  command
+      .add_option("--token-dir", options.backup.token_dir,
+                  "Use the service key in DIR/NAME.token for the keyspace NAME, if that exists")
+      ->check(CLI::ExistingDirectory.description(""))
+      ->type_name("DIR");
 }
 
 void add_backup_key(CLI::App& command, Options& options, const std::string& subject) {
@@ -404,7 +531,15 @@ void add_backup_commands(CLI::App& app, Options& options) {
   }
   add_all_keyspaces(list, options, "Show the newest period of each current keyspace")
       ->excludes("--periods-file");
-  add_all_keyspaces(prune, options, "Prune the backup of each current keyspace");
+  add_all_keyspaces(prune, options, "Prune every keyspace, even if KVSTORE_KEYSPACE is set");
+  prune
+      .add_option("--name", options.backup.name,
+                  "The backup to prune, if several share the location; the others keep their files")
+      ->check(check_backup_name)
+      ->type_name("NAME");
+  prune.callback([&options, &prune] {
+    if (prune.count("--name") == 0) options.backup.name.clear();
+  });
   add_backup_keep(prune, options)->required();
   prune.add_flag("--dry-run", options.backup.dry_run, "Only print the files");
   add_backup_restore_commands(group, options);

@@ -13,6 +13,8 @@ void add_backup_source(CLI::App& command, Options& options);
 // Adds --key-file, which sets options.key_file.  `subject` begins its help.
 void add_backup_key(CLI::App& command, Options& options,
                     const std::string& subject = "The backups are");
+// Adds --allow-plaintext, and --token-dir, to a command that copies a cluster.
+void add_copy_options(CLI::App& command, Options& options);
 
 // Returns null without --key-file.
 Result<seal::KeyPtr> read_key_file(const Options& options);

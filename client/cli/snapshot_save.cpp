@@ -3,10 +3,12 @@
 #include <filesystem>
 #include <optional>
 
+#include <fmt/format.h>
+
 #include "all_keyspaces.hpp"
-#include "backup/omitted_keyspaces.hpp"
 #include "commands_backup.hpp"
 #include "common/durable_output.hpp"
+#include "common/plaintext.hpp"
 #include "exit_code.hpp"
 #include "progress.hpp"
 #include "seal/sealed_file.hpp"
@@ -30,8 +32,8 @@ class Download {
 
   Status open() { return file_ ? file_->open() : Status(); }
 
-  // Appends the snapshot of the client's keyspace, and returns its size in the output.
-  client::Result<uint64_t> add(client::Client& client, const client::ReadOptions& read) {
+  // Appends the snapshot of the client's keyspace.  After an error, a file has no part of it.
+  std::optional<client::Error> add(client::Client& client, const client::ReadOptions& read) {
     start_ = bytes_;
     begin_file();
     Status status;
@@ -41,25 +43,33 @@ class Download {
       return status.ok();
     });
     progress_.finish();
-    if (status.ok() && !saved) return saved.error();
-    if (status.ok()) status = reader_->finish();
-    if (status.ok() && encrypter_) status = output(encrypter_->finish());
-    if (!status.ok()) return local_error(status.message());
-    server_ = saved->server;
-    return bytes_ - start_;
+    if (status.ok() && saved) status = reader_->finish();
+    if (status.ok() && saved && encrypter_) status = output(encrypter_->finish());
+    if (status.ok() && saved) {
+      server_ = saved->server;
+      return std::nullopt;
+    }
+    if (file_) discard();
+    return status.ok() ? saved.error() : local_error(status.message());
   }
   // These describe the last snapshot.
   const SnapshotFileReader& reader() const { return *reader_; }
   const std::string& server() const { return server_; }
 
+  uint64_t bytes() const { return bytes_; }
+  // The first error of the output, after which nothing more is written.
+  const Status& status() const { return status_; }
+
   Status output(Bytes bytes) {
+    if (!status_.ok()) return status_;
     bytes_ += bytes.size();
-    if (file_) return file_->write(bytes);
-    return out_ << bytes ? Status() : Status(Code::kIo, "cannot write to standard output");
+    if (file_) return status_ = file_->write(bytes);
+    if (!(out_ << bytes)) status_ = {Code::kIo, "cannot write to standard output"};
+    return status_;
   }
 
-  Status finish(bool replace) {
-    return file_ ? file_->commit(replace) : Status();  // run() checks standard output
+  Status finish(const std::string& path, bool replace) {
+    return file_ ? file_->commit_as(path, replace) : Status();  // run() checks standard output
   }
 
  private:
@@ -68,12 +78,16 @@ class Download {
     if (key_) encrypter_.emplace(key_);
   }
 
+  void discard() {
+    if (status_.ok()) status_ = file_->restart(start_);
+    bytes_ = start_;
+  }
+
   Status write(uint64_t offset, std::string_view bytes) {
     if (offset == 0 && reader_->bytes() != 0) {
       // The download restarted on another server, whose snapshot is different.
       if (!file_) return {Code::kIo, "the download was interrupted"};
-      if (Status s = file_->restart(start_); !s.ok()) return s;
-      bytes_ = start_;
+      discard();
       begin_file();
     }
     if (Status s = reader_->feed(bytes); !s.ok()) return s;
@@ -89,6 +103,7 @@ class Download {
   uint64_t bytes_ = 0;  // of the output
   uint64_t start_ = 0;  // of the last snapshot in it
   std::string server_;
+  Status status_;
 };
 
 // Saving would replace such a file.  /dev/stdout is one even if it leads to a regular file.
@@ -98,69 +113,149 @@ bool is_special_file(const fs::path& path) {
                                        fs::equivalent(path.parent_path(), "/dev", ignored));
 }
 
-void warn_of_omitted_keyspaces(const Options& options, client::Client& client, Io& io) {
-  // A stale snapshot must not wait for a leader.
-  const bool is_stale = options.read.consistency == client::Consistency::kStale;
-  const std::string omitted =
-      is_stale ? backup::kUnnamedKeyspaces : backup::omitted_keyspaces(client);
-  if (omitted.empty()) return;
-  io.err << "Warning: the snapshot has only the keyspace 'default', not " << escape(omitted)
-         << ". To save them too, pass --all-keyspaces.\n";
+// One run of the command, after its output has been opened.
+class SnapshotSaver {
+ public:
+  SnapshotSaver(const Options& options, seal::KeyPtr key, Download* download, Io& io)
+      : options_(options), key_(std::move(key)), download_(*download), io_(io) {}
+
+  // Returns the exit code.
+  int run();
+
+ private:
+  client::Result<client::Client> connect(const std::string& name, const std::string& cluster) const;
+  std::optional<client::Error> check_encryption(client::Client& client) const;
+  std::optional<client::Error> add(const backup::ManifestEntry& keyspace);
+  int save_one(client::Client& client);
+  // `default_error` is set if `default` is already known to be unreadable.
+  int save_all(backup::Manifest manifest, const std::optional<client::Error>& default_error);
+
+  const Options& options_;
+  const seal::KeyPtr key_;
+  Download& download_;
+  Io& io_;
+};
+
+client::Result<client::Client> SnapshotSaver::connect(const std::string& name,
+                                                      const std::string& cluster) const {
+  client::ClientOptions own =
+      backup::keyspace_options(options_.client_options(), options_.backup.token_dir, name, cluster);
+  if (options_.protocol == Protocol::kGrpc) {
+    if (name != "default")
+      return local_error("a gRPC port serves one keyspace: use --protocol http");
+    own.keyspace.clear();
+  }
+  return client::Client::create(own);
 }
 
-int save_all_keyspaces(const Options& options, const seal::KeyPtr& key, Download* download,
-                       Io& io) {
-  const auto connect = [&](const std::string& name, const std::string& cluster) {
-    return client::Client::create(backup::keyspace_options(
-        options.client_options(), options.backup.token_dir, name, cluster));
-  };
-  auto lister = connect("default", options.cluster);
-  auto manifest = lister ? backup::fetch_manifest(*lister) : lister.error();
-  if (!manifest) return fail(options, io, manifest.error());
-  if (Status s = download->output(kClusterSnapshotMagic); !s.ok())
-    return fail_locally(options, io, s.message());
+std::optional<client::Error> SnapshotSaver::check_encryption(client::Client& client) const {
+  return key_ || options_.allows_plaintext ? std::nullopt : tools::check_plaintext(client);
+}
+
+// A node of `default` may not know that the nodes of another keyspace are encrypted.
+std::optional<client::Error> SnapshotSaver::add(const backup::ManifestEntry& keyspace) {
+  auto client = connect(keyspace.name, keyspace.cluster);
+  if (!client) return client.error();
+  if (auto error = check_encryption(*client)) return error;
+  return download_.add(*client, options_.read);
+}
+
+int SnapshotSaver::save_one(client::Client& client) {
+  if (const auto error = download_.add(client, options_.read)) return fail(options_, io_, *error);
+  if (Status s = download_.finish(options_.file, options_.force); !s.ok())
+    return fail_locally(options_, io_, s.message());
+  if (options_.file == "-") return kExitDone;
+  Json document = document_of(download_.reader());
+  document["server"] = download_.server();
+  return print_result(options_, io_, document,
+                      "OK " + summary_of(download_.reader(), io_.out_is_terminal) + '\n');
+}
+
+int SnapshotSaver::save_all(backup::Manifest manifest,
+                            const std::optional<client::Error>& default_error) {
+  Status status = download_.output(kClusterSnapshotMagic);
   KeyspaceReport report;
-  for (backup::ManifestEntry& keyspace : *manifest) {
-    auto client = connect(keyspace.name, keyspace.cluster);
-    const auto bytes = client ? download->add(*client, options.read) : client.error();
-    if (!bytes) {
-      client::Error error = bytes.error();
-      error.message = "keyspace '" + keyspace.name + "': " + error.message;
-      return fail(options, io, error);
+  std::optional<client::Error> first;
+  std::vector<std::string> problems;
+  for (backup::ManifestEntry& keyspace : manifest) {
+    const uint64_t start = download_.bytes();
+    const auto error = default_error && keyspace.name == "default" ? default_error : add(keyspace);
+    if (status = download_.status(); !status.ok())
+      return fail_locally(options_, io_, status.message());
+    keyspace.bytes = download_.bytes() - start;
+    if (error) {
+      if (!first) first = error;
+      problems.push_back(fmt::format("keyspace '{}': {}", keyspace.name, error->message));
+      continue;
     }
-    const SnapshotFileReader& reader = download->reader();
-    keyspace.bytes = *bytes;
+    const SnapshotFileReader& reader = download_.reader();
     keyspace.fingerprint = reader.fingerprint();
     report.add(keyspace.name, document_of(reader), summary_of(reader) + '\n');
   }
-  Status status = download->output(cluster_snapshot_trailer(*manifest, key));
-  if (status.ok()) status = download->finish(options.force);
-  if (!status.ok()) return fail_locally(options, io, status.message());
-  if (options.file == "-") return kExitDone;
-  return print_result(options, io, report.document,
-                      report.text + "OK " + count_text(manifest->size(), "keyspace") + '\n');
+  if (first) first->message = fmt::to_string(fmt::join(problems, "; "));
+  if (first && problems.size() == manifest.size()) return fail(options_, io_, *first);
+  // The file that --force would replace may have the only copy of a missing keyspace.
+  std::error_code ignored;
+  const bool keeps_old = first && fs::exists(options_.file, ignored);
+  const std::string path = options_.file + (keeps_old ? ".partial" : "");
+  status = download_.output(cluster_snapshot_trailer(manifest, key_));
+  if (status.ok()) status = download_.finish(path, options_.force);
+  if (!status.ok()) return fail_locally(options_, io_, status.message());
+  if (first) {
+    first->message += fmt::format("; the other keyspaces were saved to {}",
+                                  options_.file == "-" ? "standard output" : path);
+    return fail(options_, io_, *first);
+  }
+  if (options_.file == "-") return kExitDone;
+  return print_result(options_, io_, report.document,
+                      report.text + "OK " + count_text(manifest.size(), "keyspace") + '\n');
 }
 
-int run_snapshot_save(const Options& options, client::Client& client, Io& io) {
-  const bool to_file = options.file != "-";
+int SnapshotSaver::run() {
+  const std::string& named =
+      options_.protocol == Protocol::kGrpc ? options_.keyspaces.keyspace.name : options_.keyspace;
+  auto client = connect(named.empty() ? "default" : named, options_.cluster);
+  if (!client) return fail(options_, io_, client.error());
+  if (const auto error = check_encryption(*client)) return fail(options_, io_, *error);
+  if (!options_.keyspace.empty()) return save_one(*client);
+  auto status = client->status();
+  if (!status) return fail(options_, io_, status.error());
+  const Json described = Json::parse(status->json, nullptr, false);
+  // With gRPC, the port of another keyspace is the only way to name that keyspace.
+  if (described.contains("group") && !named.empty())
+    return fail_locally(options_, io_, "this gRPC port does not serve the keyspace 'default'");
+  if (described.contains("group") || !named.empty()) return save_one(*client);
+
+  // A stale snapshot must not wait for a leader.
+  const bool is_stale = options_.read.consistency == client::Consistency::kStale;
+  const bool has_others = described.contains("other_keyspaces");
+  client::Result<backup::Manifest> manifest =
+      backup::Manifest{{"default", status->cluster_id, "{}"}};
+  if (const auto known = is_stale ? backup::known_manifest(*status) : std::nullopt) {
+    manifest = *known;
+  } else if (!is_stale || has_others) {
+    manifest = backup::fetch_manifest(*client);
+  }
+  if (manifest && manifest->size() == 1 && !options_.all_keyspaces) return save_one(*client);
+  if (manifest) return save_all(std::move(*manifest), std::nullopt);
+
+  client::Error error = manifest.error();
+  if (!has_others) return fail(options_, io_, error);
+  status = client->status();
+  if (auto known = status ? backup::known_manifest(*status) : std::nullopt)
+    return save_all(std::move(*known), is_stale ? std::nullopt : std::optional(error));
+  error.message = "cannot list the keyspaces, so save each with --keyspace: " + error.message;
+  return fail(options_, io_, error);
+}
+
+int run_snapshot_save(const Options& options, client::Client&, Io& io) {
   if (Status s = check_snapshot_output(options.file, options.force, io); !s.ok())
     return fail_locally(options, io, s.message());
   const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return fail_locally(options, io, key.status().message());
   Download download(io, options.file, *key);
   if (Status s = download.open(); !s.ok()) return fail_locally(options, io, s.message());
-  if (options.all_keyspaces) return save_all_keyspaces(options, *key, &download, io);
-  const auto saved = download.add(client, options.read);
-  if (!saved) return fail(options, io, saved.error());
-  if (Status s = download.finish(options.force); !s.ok())
-    return fail_locally(options, io, s.message());
-  if (download.reader().has_catalog() && options.keyspace.empty())
-    warn_of_omitted_keyspaces(options, client, io);
-  if (!to_file) return kExitDone;
-  Json document = document_of(download.reader());
-  document["server"] = download.server();
-  return print_result(options, io, document,
-                      "OK " + summary_of(download.reader(), io.out_is_terminal) + '\n');
+  return SnapshotSaver(options, *key, &download, io).run();
 }
 
 }  // namespace
@@ -180,20 +275,23 @@ Status check_snapshot_output(const std::string& path, bool force, const Io& io) 
 
 void add_snapshot_save(CLI::App& snapshot, Options& options) {
   CLI::App& save = add_command(snapshot, options, "save", run_snapshot_save,
-                               "Download a point-in-time snapshot to a file and verify it");
+                               "Download a snapshot of all keyspaces to a file and verify it");
   save.add_option("FILE", options.file, "Output file; - writes to standard output")
       ->required()
       ->type_name("FILE");
   add_backup_key(save, options, "FILE is");
   save.add_flag("--force", options.force, "Overwrite an existing file");
   add_consistency(save, options);
-  add_all_keyspaces(save, options, "Save every keyspace with its settings");
-  add_token_dir(save, options);
+  add_all_keyspaces(save, options, "Save every keyspace, even if KVSTORE_KEYSPACE is set");
+  add_copy_options(save, options);
   save.callback([&options] {
     require(!options.all_keyspaces || options.protocol == Protocol::kHttp,
             "--all-keyspaces needs --protocol http");
     require(options.file != "-" || options.format != Format::kJson,
             "--format json cannot be used when FILE is standard output");
+    // A gRPC client takes no keyspace, so the command compares this one with that of the port.
+    if (options.protocol == Protocol::kGrpc && options.keyspace == "default")
+      options.keyspaces.keyspace.name = std::exchange(options.keyspace, "");
   });
 }
 

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/log.hpp"
+#include "controller/keyspaces/keyspace_settings.hpp"
 #include "controller/members/handshake_check.hpp"
 #include "wire/old_data.hpp"
 
@@ -184,6 +185,15 @@ std::string Controller::delay_of(const MemberInfo& member) const {
 
 void Controller::describe(nlohmann::ordered_json* status) const {
   if (!catalog_->keyspaces.empty()) (*status)["other_keyspaces"] = catalog_->keyspaces.size();
+  // The keyspaces can outlive the quorum of `default`, and must then still be found for a snapshot.
+  if (ctx_.raft().leader()) return;
+  for (const Keyspace& keyspace : catalog_->keyspaces) {
+    nlohmann::ordered_json settings{{"replicas", keyspace.staying()}};
+    describe_settings(keyspace, &settings);
+    (*status)["known_keyspaces"].push_back({{"name", keyspace.name},
+                                            {"cluster_id", cluster_id_text(keyspace.cluster)},
+                                            {"settings", std::move(settings)}});
+  }
 }
 
 }  // namespace kvstore::node

@@ -1,6 +1,6 @@
 """Goal: `backup list` and `backup prune` report and remove the right files.
 
-Method: the destination consists of empty files, because these commands read only the names.
+Method: the destination consists of empty files, because these commands read only names and markers.
 """
 import json
 import tempfile
@@ -43,6 +43,23 @@ These files are not part of a backup, and are ignored:
 notes.txt
 """)
     assert "rclone:REMOTE:PATH" in client("backup", "list", "--from", "s3://bucket", code=2)
+
+
+def test_prune_keeps_the_files_of_other_backups() -> None:
+    def pruned(*flags: str) -> int:
+        return len(json.loads(client(*prune, *flags, "--dry-run", "--format", "json"))["files"])
+
+    with tempfile.TemporaryDirectory() as folder:
+        root, prune = Path(folder), ["backup", "prune", "--from", folder, "--keep", "last=1"]
+        create(root, *(f"{CLUSTER}/{name}" for name in OLD + NEW))
+        (root / CLUSTER / "archive.owner").write_text('{"format":1,"keep":"last=2"}')
+        equal(pruned(), 2)
+        (root / CLUSTER / "default.owner").write_text('{"format":1,"keep":"last=1"}')
+        equal([pruned(), pruned("--name=default"), pruned("--name=archive")], [0, 0, 2])
+        for keeps_all in '{"format":1}', "damaged":
+            (root / CLUSTER / "default.owner").write_text(keeps_all)
+            equal(pruned("--name=archive"), 0)
+        assert "archive, default" in client(*prune, "--name=typo", code=5)
 
 
 def test_prune():

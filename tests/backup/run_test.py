@@ -97,9 +97,8 @@ def test_idle_cluster_and_metrics():
               (str(agent.destination), socket.gethostname(), base["revision"], base["time_ms"]))
 
         text = urllib.request.urlopen(f"http://{address}/metrics", timeout=TIMEOUT).read().decode()
-        metrics = dict(line.split('{name="n1"} ') for line in text.splitlines() if line[0] != "#")
+        metrics = dict(line.split('{keyspace="default",name="n1"} ') for line in text.splitlines() if "keyspace=" in line)
         guide = (ROOT / "docs/reference/backups.md").read_text()
-        metrics["kvstore_backup_failing"] = None  # only with --all-keyspaces
         equal(set(metrics), {row.split("`")[1] for row in guide.splitlines() if row.startswith("| `kvstore_")})
         alerts = (ROOT / "deploy/alerts.yml").read_text()
         equal(set(re.findall(r"kvstore_backup_\w+", alerts)) - set(metrics), set())

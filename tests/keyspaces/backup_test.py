@@ -9,11 +9,9 @@ import shutil
 import subprocess
 import time
 
-from backup.agent import Agent
 from harness import BUILD, MIB, Cluster, Program, basic, equal, wait_for
-from harness.relay import Relay
-from spaces import (await_agreement, client, create, fill_small_disk, folders, ok, refusal, request, run_client,
-                    small_disk, turn_auth_on, use_small_disk)
+from spaces import (await_agreement, client, create, fill_small_disk, folders, ok, refusal, request, small_disk,
+                    turn_auth_on, use_small_disk)
 
 LARGE = secrets.token_bytes(3 << 20)
 
@@ -40,7 +38,7 @@ def test_a_snapshot_becomes_a_secured_keyspace():
         create(node, "other")
         ok(node, "PUT", "/kv/large", LARGE)
         ok(node, "PUT", "/auth/users/app", {"password": "its password"})
-        client(node, "snapshot", "save", file)
+        client(node, "--keyspace=default", "snapshot", "save", file)
         turn_auth_on(cluster)
 
         restore(cluster, node, "copy", "snapshot", "restore", file)
@@ -104,69 +102,6 @@ def test_keyspaces_that_share_a_destination_are_selected_by_name():
         shutil.rmtree(destination / ids["default"])
         done = prune_jobs()
         assert done.returncode != 0 and "(keyspace events), which is not the keyspace 'jobs'" in done.stderr, done
-
-
-def test_a_backup_names_the_keyspaces_that_it_omits():
-    with Cluster(1) as cluster:
-        def warning(*flags):
-            return run_client(node, "snapshot", "save", cluster.dir / "snapshot", "--force", *flags).stderr
-
-        node = cluster[0]
-        for name in "events", "jobs":
-            create(node, name)
-        assert "only the keyspace 'default', not 'events', 'jobs'" in warning()
-        assert "not any other keyspace" in warning("--consistency=stale")
-        equal(warning("--keyspace=default") + warning("--keyspace=jobs"), "")
-        with Agent(cluster, cluster.dir / "backup") as running:
-            wait_for("the warning", lambda: "not 'events', 'jobs'" in running.log_file.read_text())
-            create(node, "later")
-            wait_for("the next warning", lambda: "'jobs', 'later'" in running.log_file.read_text())
-        for name in "events", "jobs", "later":
-            ok(node, "DELETE", "/keyspaces/" + name)
-        equal(warning(), "")
-
-
-def log_of_a_late_keyspace(on_status):
-    """Creates a keyspace just before the agent stops.  `on_status` may then disturb its requests for the status."""
-    def serve(link):
-        def requests(pieces):
-            for piece in pieces:
-                if is_stopping and b"/cluster/status" in piece:
-                    on_status()
-                yield piece
-        link.forward(requests)
-
-    is_stopping = False
-    with Cluster(1) as cluster, Relay(cluster[0].http_port, serve) as relay:
-        running = Agent(cluster, cluster.dir / "backup", changes="10s")
-        running.command[running.command.index("--server") + 1] = relay.address
-        with running:
-            running.wait_log("stored a base")
-            create(cluster[0], "later")
-            is_stopping = True
-        return running.log()
-
-
-def test_a_slow_cluster_does_not_hide_an_omitted_keyspace():
-    assert "not 'later'" in log_of_a_late_keyspace(lambda: time.sleep(3))
-
-
-def test_an_agent_says_that_it_cannot_list_the_keyspaces():
-    def hang_up():
-        raise ConnectionError
-
-    assert "cannot tell whether this backup lacks a new keyspace" in log_of_a_late_keyspace(hang_up)
-
-
-def test_an_agent_that_stops_after_its_cluster_says_so_too():
-    with Cluster(1) as cluster:
-        create(cluster[0], "events")
-        for name, flags in ("default", []), ("events", ["--keyspace=events"]):
-            with Agent(cluster, cluster.dir / name, *flags, changes="10s") as running:
-                running.wait_log("stored a base")
-                cluster[0].stop()
-            equal("cannot tell whether this backup lacks a new keyspace" in running.log(), not flags)
-            cluster[0].restart()
 
 
 def test_a_restored_status_key_is_neither_a_backup_nor_an_agent():

@@ -34,7 +34,7 @@ def test_restores_and_recoveries_drop_the_checkpoints():
             ok(survivor, "POST", f"/keyspaces/{name}/leases", {"id": 7, "ttl": f"{TTL_MS}ms"})
         wait_for("the leases to age", lambda: age_ms(survivor, "events") > AGE_MS)
 
-        client(survivor, "snapshot", "save", file)
+        client(survivor, "--keyspace=default", "snapshot", "save", file)
         client(survivor, "snapshot", "restore", file, "--data-dir", survivor.data_dir, "--as-keyspace", "copy")
         with restarting_the_ttl(survivor, "copy"):
             client(survivor, "keyspace", "create", "copy", "--restore-on", survivor.name, "--replicas=1")

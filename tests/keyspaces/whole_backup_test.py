@@ -216,7 +216,7 @@ def test_each_keyspace_must_grant_access():
         secret_file(cluster.dir / "open.token", "\n")
         flags, address = [ALL, *login, "--token-dir", cluster.dir], f"127.0.0.1:{free_port()}"
         assert "keyspace 'private'" in client(node, "snapshot", "save", file, *flags, code=6)
-        equal(list(cluster.dir.glob("snapshot*")), [])
+        file.unlink()
         client(node, "backup", "run", "--to", folder, ALL, code=6)
 
         with Agent(cluster, folder, *flags, "--metrics", address, "--timeout", "2s") as agent:

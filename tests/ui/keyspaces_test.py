@@ -2,9 +2,11 @@
 
 Method: Chromium and three real nodes.
 """
-from console import audit, console, put, see_links, stored, three_nodes, url_of
+import json
+
+from console import audit, confirm, console, put, refused, see_links, stored, three_nodes, url_of
 from harness import equal
-from keyspaces.spaces import client, create
+from keyspaces.spaces import client, create, encrypted_node, ok
 
 
 def test_create_open_and_delete():
@@ -34,6 +36,30 @@ def test_create_open_and_delete():
         browser.click("button", "Delete", ("dialog", None))
         see_links(browser, "Keyspaces", ["default"])
         equal(stored(node, "of-default"), b"")
+
+
+def test_the_download_has_all_of_them() -> None:
+    with encrypted_node() as cluster:
+        node, file = cluster[0], cluster.dir / "downloaded"
+        create(node, "pay", keys_max=9)
+        ok(node, "PUT", "/keyspaces/pay/auth/roles/root", {})
+        ok(node, "PUT", "/keyspaces/pay/auth/users/root", {"roles": ["root"], "password": "secret"})
+        ok(node, "PUT", "/keyspaces/pay/auth", {"state": "on", "force": True})
+        restore = ["--format=json", "snapshot", "restore", file, "--data-dir", cluster.dir / "new"]
+        with console(url_of(node), "status of 401") as browser:
+            browser.click("link", "Members")
+            browser.click("button", "Download snapshot")
+            browser.see("The cluster is encrypted", ("dialog", None))
+            refused(browser, "Download without encryption", "were not saved (pay:")
+            file.write_bytes(browser.download()[1])
+            assert "keyspace 'pay'" in client(node, *restore, code=5)
+            browser.fill("User", "root")
+            browser.fill("Password", "secret")
+            confirm(browser, "Download without encryption")
+            file.write_bytes(browser.download()[1])
+        equal(sorted(one["name"] for one in json.loads(client(node, *restore))["keyspaces"]), ["default", "pay"])
+        status = json.loads(client(node, "--format=json", "snapshot", "status", file))
+        equal(status["keyspaces"][1]["settings"]["keys_max"], 9)
 
 
 def test_the_overview_names_a_lost_one():

@@ -31,6 +31,11 @@ bool is_valid_manifest(const Manifest& manifest) {
          });
 }
 
+bool names_keyspace(nlohmann::json& entry) {
+  return entry.is_object() && entry["name"].is_string() && entry["cluster_id"].is_string() &&
+         entry["settings"].is_object();
+}
+
 std::string settings_of(const client::Keyspace& keyspace) {
   if (keyspace.name == "default") return "{}";
   const auto stays = [](const client::Keyspace::Replica& one) { return one.state != "leaving"; };
@@ -68,8 +73,7 @@ Result<Manifest> decode_manifest(Bytes text) {
     return Status(Code::kUnsupported, "the list of keyspaces needs a newer kvstore-client");
   Manifest manifest;
   for (nlohmann::json& one : document["keyspaces"]) {
-    if (!one.is_object() || !one["name"].is_string() || !one["cluster_id"].is_string() ||
-        !one["settings"].is_object() || !one["bytes"].is_number_unsigned() ||
+    if (!names_keyspace(one) || !one["bytes"].is_number_unsigned() ||
         !one["fingerprint"].is_number_unsigned())
       return damaged();
     manifest.push_back(
@@ -88,6 +92,17 @@ client::Result<Manifest> fetch_manifest(client::Client& client) {
   if (is_valid_manifest(manifest)) return manifest;
   return client::Error{client::ErrorKind::kMalformedResponse, "malformed_response",
                        "the server sent an invalid list of keyspaces"};
+}
+
+std::optional<Manifest> known_manifest(const client::ClusterStatus& status) {
+  auto document = sdk::parse_json<nlohmann::json>(status.json);
+  if (!document.contains("known_keyspaces")) return std::nullopt;
+  Manifest manifest{{"default", status.cluster_id, "{}"}};
+  for (nlohmann::json& one : document["known_keyspaces"]) {
+    if (!names_keyspace(one)) return std::nullopt;
+    manifest.push_back({one["name"], one["cluster_id"], one["settings"].dump()});
+  }
+  return is_valid_manifest(manifest) ? std::optional(manifest) : std::nullopt;
 }
 
 Result<Manifest> read_manifest(Destination& destination, const Catalog& catalog,

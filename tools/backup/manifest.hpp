@@ -1,6 +1,7 @@
 // The manifest: the keyspaces that a cluster had at one moment.  README.md has the format.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -16,7 +17,8 @@ struct ManifestEntry {
   std::string name;
   std::string cluster;   // its id
   std::string settings;  // a JSON object with arguments of the verb keyspace.create
-  // The size and the fingerprint of its part of a snapshot file.  0 in a continuous backup.
+  // The size and the fingerprint of its part of a snapshot file.  0 in a continuous backup,
+  // and for a keyspace that could not be saved.
   uint64_t bytes = 0, fingerprint = 0;
 
   bool operator==(const ManifestEntry&) const = default;
@@ -31,6 +33,8 @@ Result<Manifest> decode_manifest(Bytes text);
 
 // Asks the leader.  `client` must be one of `default`.
 client::Result<Manifest> fetch_manifest(client::Client& client);
+// Returns the keyspaces in the status of a node of `default` that has no leader, if it has others.
+std::optional<Manifest> known_manifest(const client::ClusterStatus& status);
 // Errors name the file.
 Result<Manifest> read_manifest(Destination& destination, const Catalog& catalog,
                                const ManifestFile& file);

@@ -34,7 +34,9 @@ DurableOutput::~DurableOutput() {
 }
 
 Status DurableOutput::open() {
-  fd_ = Descriptor(::open(temporary_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
+  // An existing file could be a link, or be open in another user's process.
+  ::unlink(temporary_.c_str());
+  fd_ = Descriptor(::open(temporary_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
   if (fd_.get() < 0 || ::fchmod(fd_.get(), 0600) != 0) return file_error(temporary_);
   return Status();
 }
@@ -58,15 +60,15 @@ Status DurableOutput::restart(uint64_t kept_bytes) {
   return Status();
 }
 
-Status DurableOutput::commit(bool replace) {
+Status DurableOutput::commit_as(const std::string& path, bool replace) {
   if (::fsync(fd_.get()) != 0) return file_error(temporary_);
   const unsigned flags = replace ? 0 : RENAME_NOREPLACE;
-  int moved = ::renameat2(AT_FDCWD, temporary_.c_str(), AT_FDCWD, path_.c_str(), flags);
+  int moved = ::renameat2(AT_FDCWD, temporary_.c_str(), AT_FDCWD, path.c_str(), flags);
   // Some file systems lack RENAME_NOREPLACE.  On those, rely on the caller's earlier check.
-  if (moved != 0 && errno == EINVAL) moved = ::rename(temporary_.c_str(), path_.c_str());
-  if (moved != 0) return file_error(path_);
+  if (moved != 0 && errno == EINVAL) moved = ::rename(temporary_.c_str(), path.c_str());
+  if (moved != 0) return file_error(path);
   committed_ = true;
-  return sync_folder(std::filesystem::path(path_).parent_path());
+  return sync_folder(std::filesystem::path(path).parent_path());
 }
 
 }  // namespace kvstore::tools

@@ -24,7 +24,9 @@ class DurableOutput {
   // Discards everything after the first `kept_bytes`.
   Status restart(uint64_t kept_bytes = 0);
   // Syncs and renames the file.  Unless `replace` is true, fails if `path` exists.
-  Status commit(bool replace);
+  Status commit(bool replace) { return commit_as(path_, replace); }
+  // Like commit(), with another name in the same directory.
+  Status commit_as(const std::string& path, bool replace);
 
  private:
   const std::string path_, temporary_;

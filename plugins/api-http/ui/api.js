@@ -11,7 +11,6 @@ let finishLogin;
 
 /** From the address, as in /ui/?keyspace=events. Null selects that of the port. */
 export const keyspace = new URLSearchParams(location.search).get("keyspace");
-const API = `../api/v1${keyspace ? `/keyspaces/${encodeURIComponent(keyspace)}` : ""}`;
 
 // A session token lasts as long as the tab. Each keyspace and each path of a proxy has its own.
 const TOKEN_NAME = `kvstore.token ${apiUrl("")}`;
@@ -30,8 +29,9 @@ export class ApiError extends Error {
   }
 }
 
-export function apiUrl(path, query = {}) {
-  return new URL(`${API}${path}${queryString(query)}`, document.baseURI).href;
+export function apiUrl(path, query = {}, name = keyspace) {
+  const prefix = name ? `/keyspaces/${encodeURIComponent(name)}` : "";
+  return new URL(`../api/v1${prefix}${path}${queryString(query)}`, document.baseURI).href;
 }
 
 // Lease ids have 63 bits, which a JavaScript number would round.
@@ -51,7 +51,7 @@ async function exchange(method, path, options, bearer) {
   signal?.throwIfAborted();
   signal?.addEventListener("abort", () => controller.abort());
   const init = { method, headers, body, signal: controller.signal, cache: "no-store" };
-  const response = await fetch(apiUrl(path, query), init).catch(() => null);
+  const response = await fetch(apiUrl(path, query, options.keyspace), init).catch(() => null);
   clearTimeout(timer);
   if (!response) throw offline();
   if (response.ok) return response;
@@ -79,6 +79,17 @@ export async function send(method, path, options = {}) {
       if (method !== "GET") throw error;
     }
   }
+}
+
+/** Returns the Response of another keyspace, which has its own users. Logs in there if needed. */
+export async function readFromKeyspace(name, path, options, { user, password }) {
+  const read = (bearer) => exchange("GET", path, { ...options, keyspace: name }, bearer);
+  return read().catch(async (error) => {
+    if (error.status !== 401 || !password) throw error;
+    const json = { user, password };
+    const session = await exchange("POST", "/auth/login", { json, keyspace: name });
+    return read((await session.json()).token);
+  });
 }
 
 export async function request(method, path, options) {

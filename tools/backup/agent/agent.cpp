@@ -14,6 +14,7 @@
 #include "backup/store.hpp"
 #include "common/cluster.hpp"
 #include "common/metrics_server.hpp"
+#include "common/plaintext.hpp"
 #include "lib/cluster_pin.hpp"
 #include "seal/sealed_file.hpp"
 
@@ -91,21 +92,6 @@ std::string missing_key_text(const std::string& destination, const std::string& 
       "the backups in {}/{} are encrypted: pass --key-file, or use another "
       "destination for backups without encryption",
       destination, cluster);
-}
-
-// An agent skips its checks for a new backup, so a false "not found" must not make one look new.
-Result<Catalog> read_catalog(Destination& destination, const std::string& cluster) {
-  const Result<Contents> contents = read_contents(destination);
-  if (!contents) return contents.status();
-  Catalog catalog = contents->of(cluster);
-  if (!catalog.bases.empty() || !catalog.changes.empty()) return catalog;
-  for (int attempt = 1;; ++attempt) {
-    const Result<std::vector<StoredFile>> files = destination.list_with_probe(
-        fmt::format("{}/{}.{:08x}{}", cluster, VerifiedFile{0, 0, tools::unix_time_ms()}.name(),
-                    std::random_device()(), kPartSuffix));
-    if (files) return classify(*files).of(cluster);
-    if (attempt == kProbeAttempts) return files.status();
-  }
 }
 
 // A server of an earlier release is a primary without a feed.
@@ -191,6 +177,15 @@ Failure Agent::tick() {
     monitor_.log_failure("read the role of the cluster", role.error());
     return monitor_.fatal_error();
   }
+  // Encryption is turned on by rebuilding one node after the other, while the agent runs.
+  if (Failure failure = check_encryption(options_, client_)) {
+    if (failure->code != tools::kPlaintextRefused) {
+      monitor_.log_failure("read the status of the cluster", *failure);
+      return monitor_.fatal_error();
+    }
+    stop_writers();
+    return failure;
+  }
   monitor_.has_reached_cluster = true;
   has_feed_ = role->feature_level >= kv::kMirrorLevel;
   if (writers_) writers_->session->has_feed = has_feed_;
@@ -273,13 +268,14 @@ Failure Agent::follow_new_cluster(const client::Error& error) {
 Failure Agent::check_destination(const HolderStatus& holder, const std::string& cluster) {
   if (!options_.all_keyspaces || holder.base_time_ms <= holder_base_ms_) return std::nullopt;
   const auto contents = read_contents(*Destination::open(options_.destination).value());
-  if (!contents) return local_error(contents.status().message());
+  if (!contents) return fail_to_start(contents.status());
   const std::vector<BaseFile> bases = contents->of(cluster).bases;
   if (bases.empty() || bases.back().time_ms < holder.base_time_ms) {
-    return local_error(
+    return mirror::refusal(
         fmt::format("another agent writes the backup '{}' from {}, and {} lacks its files: stop "
                     "that agent, or use another --name",
-                    options_.name, holder.place, destination_));
+                    options_.name, holder.place, destination_),
+        kBackedUpElsewhere);
   }
   holder_base_ms_ = holder.base_time_ms;
   return std::nullopt;
@@ -367,9 +363,9 @@ client::Result<uint64_t> Agent::resume_revision(Session& session, const Catalog&
 Failure Agent::start_writers(const std::string& cluster) {
   auto session = std::make_unique<Session>(options_, monitor_, cluster);
   session->has_feed = has_feed_;
-  Result<Catalog> listed = read_catalog(*session->destination, cluster);
+  const Result<Contents> listed = read_contents_of(*session->destination, cluster);
   if (!listed) return fail_to_start(listed.status());
-  Catalog& catalog = *listed;
+  Catalog catalog = listed->of(cluster);
   const Result<bool> needs_key =
       options_.key ? false : is_encrypted(*session->destination, catalog);
   if (!needs_key) return fail_to_start(needs_key.status());
@@ -427,11 +423,6 @@ Failure Agent::store_remaining() {
   // The next agent can compare changes with the history more exactly than a base.
   if (current && monitor_.base_revision > revision)
     writers_->recorder.flush(monitor_.base_revision, deadline);
-  if (!options_.client.keyspace.empty()) return std::nullopt;
-  // This comes last, so that it takes no time from the backup.
-  if (const auto error = current ? writers_->bases.check_keyspaces(client_) : current.error())
-    monitor_.log("warning: cannot tell whether this backup lacks a new keyspace: " +
-                 error->message);
   return std::nullopt;
 }
 
@@ -444,6 +435,24 @@ Failure Agent::finish() {
 }
 
 }  // namespace
+
+Result<Contents> read_contents_of(Destination& destination, const std::string& cluster) {
+  Result<Contents> contents = read_contents(destination);
+  if (!contents) return contents;
+  const Catalog catalog = contents->of(cluster);
+  if (!catalog.bases.empty() || !catalog.changes.empty()) return contents;
+  for (int attempt = 1;; ++attempt) {
+    const Result<std::vector<StoredFile>> files = destination.list_with_probe(
+        fmt::format("{}/{}.{:08x}{}", cluster, VerifiedFile{0, 0, tools::unix_time_ms()}.name(),
+                    std::random_device()(), kPartSuffix));
+    if (files) return classify(*files);
+    if (attempt == kProbeAttempts) return files.status();
+  }
+}
+
+std::optional<client::Error> check_encryption(const AgentOptions& options, client::Client& client) {
+  return options.key || options.allows_plaintext ? std::nullopt : tools::check_plaintext(client);
+}
 
 Status check_unencrypted(Destination& destination, const Catalog& catalog) {
   const Result<bool> needs_key = is_encrypted(destination, catalog);

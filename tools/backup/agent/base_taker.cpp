@@ -4,7 +4,6 @@
 #include <nlohmann/json.hpp>
 
 #include "backup/agent/owners.hpp"
-#include "backup/omitted_keyspaces.hpp"
 #include "backup/store.hpp"
 #include "seal/sealed_file.hpp"
 #include "wire/snapshot_file.hpp"
@@ -93,8 +92,7 @@ void BaseTaker::run() {
 
 bool BaseTaker::step(client::Client& client) {
   // Pruning comes first, because the destination may be full.
-  const bool is_check_due = Clock::now() >= next_check_;
-  if (is_check_due) check_catalog();
+  if (Clock::now() >= next_check_) check_catalog();
   const client::Result<std::string> settings = read_settings(client);
   if (!settings) {
     session_.monitor.log_failure("read the access rules and namespaces", settings.error());
@@ -102,10 +100,7 @@ bool BaseTaker::step(client::Client& client) {
   }
   has_unsaved_settings_ = last_base_ && *settings != base_settings_;
   const char* reason = reason_for_base(*settings);
-  if (reason == nullptr) {
-    if (is_check_due && !is_last_step_) check_keyspaces(client);  // repeated after an error too
-    return true;
-  }
+  if (reason == nullptr) return true;
   std::counting_semaphore<>* slots = session_.options.base_slots;
   while (slots != nullptr && !slots->try_acquire()) {
     if (!session_.sleep(kBaseSlotInterval)) return false;
@@ -175,32 +170,7 @@ bool BaseTaker::take_base(client::Client& client, const char* reason) {
   session_.set_base_events(download->events.end());
   monitor.log(fmt::format("stored a base ({}): revision {}, {} keys, {} bytes", reason,
                           base.revision, download->reader.keys(), base.bytes));
-  if (download->reader.has_catalog()) warn_of_omissions(client, /*repeats=*/true);
   return true;
-}
-
-// A keyspace may be created long before the next base.
-std::optional<client::Error> BaseTaker::check_keyspaces(client::Client& client) {
-  if (!session_.options.client.keyspace.empty()) return std::nullopt;
-  const auto status = client.status();
-  if (!status) return status.error();
-  if (nlohmann::json::parse(status->json, nullptr, false).contains("other_keyspaces")) {
-    warn_of_omissions(client, /*repeats=*/false);
-  } else {
-    const std::lock_guard lock(mutex_);
-    omitted_.clear();
-  }
-  return std::nullopt;
-}
-
-void BaseTaker::warn_of_omissions(client::Client& client, bool repeats) {
-  if (!session_.options.client.keyspace.empty()) return;
-  const std::string omitted = omitted_keyspaces(client);
-  const std::lock_guard lock(mutex_);
-  const bool has_changed = std::exchange(omitted_, omitted) != omitted;
-  if (omitted.empty() || !(has_changed || repeats)) return;
-  session_.monitor.log("warning: this backup has only the keyspace 'default', not " + omitted +
-                       ": pass --all-keyspaces");
 }
 
 void BaseTaker::record_markers(const Catalog& catalog) {
@@ -221,21 +191,18 @@ void BaseTaker::record_markers(const Catalog& catalog) {
 }
 
 Status BaseTaker::prune(const Catalog& catalog) {
-  std::optional<Retention> retention = session_.options.retention;
+  const std::optional<Retention>& retention = session_.options.retention;
   if (!retention) return Status();
   const auto others = read_other_owners(*session_.destination, catalog, session_.options);
   if (!others) return others.status();
   for (const Owner& other : *others) {
-    retention = retention && other.retention ? std::optional(combine(*retention, *other.retention))
-                                             : std::nullopt;
     if (!reported_owners_.insert(other.name).second) continue;
     session_.monitor.log(
         fmt::format("warning: the backup '{0}' has the same destination, and keeps {1}. If it has "
                     "ended, pass --replaces {0}",
-                    other.name, other.retention ? retention_text(*other.retention) : "all files"));
+                    other.name, other.kept_text()));
   }
-  if (!retention) return Status();
-  const std::vector<StoredFile> obsolete = obsolete_files(catalog, *retention);
+  const std::vector<StoredFile> obsolete = files_to_prune(catalog, *retention, *others);
   Status status = remove_files(*session_.destination, obsolete);
   if (status.ok() && !obsolete.empty())
     session_.monitor.log(fmt::format("pruned {} files", obsolete.size()));

@@ -26,16 +26,12 @@ class BaseTaker {
   bool finish(client::Client& client, Clock::time_point deadline);
   // Returns true if a change of users, roles or namespaces was seen that no base has.
   bool has_unsaved_settings() const { return has_unsaved_settings_; }
-  // Warns if the backup lacks a keyspace that was not named yet.  Returns the error if it cannot
-  // tell.
-  std::optional<client::Error> check_keyspaces(client::Client& client);
 
  private:
   void run();
   // These log their errors, and return false after one.
   bool step(client::Client& client);
   bool take_base(client::Client& client, const char* reason);
-  void warn_of_omissions(client::Client& client, bool repeats);
   // Returns null if no base is due.
   const char* reason_for_base(const std::string& settings) const;
   // Prunes, and requires a base if files of the newest chain are missing.
@@ -48,7 +44,6 @@ class BaseTaker {
   std::optional<Clock::time_point> last_base_;
   std::mutex mutex_;           // for changing base_settings_, and for reading it in finish()
   std::string base_settings_;  // as read before the last base; empty: there is none
-  std::string omitted_;        // the keyspaces of the last warning; guarded by mutex_
   Clock::time_point next_check_;
   bool has_recorded_owner_ = false;
   std::set<std::string> reported_owners_;

@@ -1,4 +1,4 @@
-// `backup run --all-keyspaces`: one agent for each keyspace, and the manifests.
+// `backup run` without --keyspace: one agent for each keyspace, and the manifests.
 #include <future>
 #include <list>
 
@@ -7,6 +7,7 @@
 #include "backup/agent/session.hpp"
 #include "backup/manifest.hpp"
 #include "backup/store.hpp"
+#include "common/plaintext.hpp"
 #include "lib/cluster_pin.hpp"
 
 namespace kvstore::backup {
@@ -17,55 +18,76 @@ constexpr std::chrono::milliseconds kListingInterval{2000};
 // Half of the default of snapshot.downloads_max.
 constexpr int kConcurrentBasesMax = 2;
 
-// Runs the agent of one keyspace on a thread, and starts it again after a fatal error.
+client::Error destination_error(const Status& why) {
+  return {client::ErrorKind::kRefused, "local_failure", why.message()};
+}
+
+// Runs the agent of one keyspace on a thread.  Only is_stopped() and monitor() are [any-thread].
 class KeyspaceWorker {
  public:
   KeyspaceWorker(const AgentOptions& common, const ManifestEntry& keyspace, const AgentLog& log)
       : name(keyspace.name),
         cluster(keyspace.cluster),
+        common_(common),
         options_(common),
-        monitor_(options_, log, "keyspace '" + name + "': "),
-        result_(std::async(std::launch::async, [this, &common] { return run(common); })) {}
+        monitor_(options_, log, "keyspace '" + name + "': ") {
+    start();
+  }
 
+  // Requires has_ended().  After stop(), the agent makes one attempt to complete its backup.
+  void start() {
+    retry_time_.reset();
+    monitor_.set_fatal_error(std::nullopt);
+    options_.client = keyspace_options(common_.client, common_.token_dir, name, cluster);
+    running_ = std::async(std::launch::async, [this] { error_ = run(); });
+  }
   // The agent then stores its remaining changes.  Call it before the destructor, which waits.
   void stop() {
     if (!is_stopped_.exchange(true)) stop_.set_value();
   }
   bool is_stopped() const { return is_stopped_; }
   bool has_ended() const {
-    return result_.wait_for(Clock::duration::zero()) == std::future_status::ready;
+    return running_.wait_for(Clock::duration::zero()) == std::future_status::ready;
   }
   // Waits for the end.  Returns the reason why the backup is incomplete, if it is.
-  std::optional<client::Error> result() { return result_.get(); }
+  const std::optional<client::Error>& result() const {
+    running_.wait();
+    return error_;
+  }
+  // Logs the error that has ended the agent.  A later call starts it again.
+  void retry() {
+    if (!retry_time_) {
+      if (error_) monitor_.log_failure("back it up", error_->message);
+      // Failed logins count against this network in all keyspaces, so the pause is long.
+      retry_time_ = Clock::now() + patience_of(options_);
+    }
+    if (Clock::now() >= *retry_time_) start();
+  }
   const Monitor& monitor() const { return monitor_; }
 
   const std::string name, cluster;
 
  private:
-  std::optional<client::Error> run(const AgentOptions& common) {
-    const AgentWait wait = [this](Clock::time_point until) {
-      return stopped_.wait_until(until) == std::future_status::timeout;
-    };
-    while (true) {
-      options_.client = keyspace_options(common.client, common.token_dir, name, cluster);
-      std::optional<client::Error> error = run_monitored_agent(options_, monitor_, wait);
-      if (!error && monitor_.is_failing)
-        error = {client::ErrorKind::kUnreachable, "unreachable", "it cannot be read"};
-      if (is_stopped_) return error;
-      monitor_.is_failing = true;
-      if (error) monitor_.log_failure("back it up", error->message);
-      monitor_.set_fatal_error(std::nullopt);
-      // Failed logins count against this network in all keyspaces, so the pause is long.
-      wait(Clock::now() + patience_of(options_));
-    }
+  std::optional<client::Error> run() {
+    std::optional<client::Error> error =
+        run_monitored_agent(options_, monitor_, [this](Clock::time_point until) {
+          return stopped_.wait_until(until) == std::future_status::timeout;
+        });
+    if (!error && monitor_.is_failing)
+      error = {client::ErrorKind::kUnreachable, "unreachable", "it cannot be read"};
+    monitor_.is_failing = error.has_value();
+    return error;
   }
 
+  const AgentOptions& common_;
   AgentOptions options_;
   Monitor monitor_;
   std::atomic<bool> is_stopped_{false};
   std::promise<void> stop_;
   const std::future<void> stopped_ = stop_.get_future();
-  std::future<std::optional<client::Error>> result_;
+  std::optional<client::Error> error_;
+  std::optional<Clock::time_point> retry_time_;
+  std::future<void> running_;
 };
 
 // Lifecycle: tick() repeatedly, then finish().  Only metrics_text() is [any-thread].
@@ -80,7 +102,7 @@ class ClusterAgent {
     options_.all_keyspaces = true;
   }
 
-  // Returns false if the agent cannot start, which probably means a wrong setting.
+  // Returns false if no keyspace can be backed up, which probably means a wrong setting.
   bool tick();
   std::optional<client::Error> finish();
   std::string metrics_text();
@@ -88,7 +110,9 @@ class ClusterAgent {
  private:
   client::Result<Manifest> fetch();
   void follow(const Manifest& manifest);
+  std::optional<client::Error> check_start(const Manifest& manifest);
   std::optional<client::Error> record();
+  bool has_given_up() const;
 
   AgentOptions options_;
   std::mutex log_mutex_;
@@ -132,33 +156,35 @@ void ClusterAgent::follow(const Manifest& manifest) {
                              worker.cluster));
     worker.stop();
   }
-  workers_.remove_if([](const KeyspaceWorker& worker) { return worker.has_ended(); });
+  workers_.remove_if([](const KeyspaceWorker& one) { return one.is_stopped() && one.has_ended(); });
   for (const ManifestEntry& keyspace : manifest) {
     if (std::ranges::count(workers_, keyspace.cluster, &KeyspaceWorker::cluster) == 0)
       workers_.emplace_back(options_, keyspace, log_);
   }
 }
 
+// Nothing is stored before these checks have passed.
+std::optional<client::Error> ClusterAgent::check_start(const Manifest& manifest) {
+  if (auto error = check_encryption(options_, *client_)) return error;
+  const Result<Contents> contents = read_contents_of(*destination_, manifest.front().cluster);
+  if (!contents) return destination_error(contents.status());
+  // A worker checks only its own folder, which is empty for a new keyspace or a restored cluster.
+  for (const Catalog& one : contents->clusters) {
+    const bool is_current = std::ranges::count(manifest, one.cluster, &ManifestEntry::cluster) != 0;
+    if (options_.key || (one.manifests.empty() && !is_current)) continue;
+    if (Status s = check_unencrypted(*destination_, one); !s.ok()) return destination_error(s);
+  }
+  return std::nullopt;
+}
+
 // Stores the current manifest, unless it equals the newest one.  It is fetched after the files are
 // listed, so a slow agent cannot give an older manifest a higher number than another agent's.
 std::optional<client::Error> ClusterAgent::record() {
-  const auto failed = [](const Status& why) {
-    return client::Error{client::ErrorKind::kRefused, "local_failure", why.message()};
-  };
   const Result<Contents> contents = read_contents(*destination_);
-  if (!contents) return failed(contents.status());
+  if (!contents) return destination_error(contents.status());
   ManifestFile file{1, tools::unix_time_ms()};
   const client::Result<Manifest> manifest = fetch();
   if (!manifest) return manifest.error();
-  // A worker checks only its own folder, which is empty for a new keyspace or a restored cluster.
-  if (!options_.key && workers_.empty()) {
-    for (const Catalog& one : contents->clusters) {
-      if (one.manifests.empty() &&
-          std::ranges::count(*manifest, one.cluster, &ManifestEntry::cluster) == 0)
-        continue;
-      if (Status s = check_unencrypted(*destination_, one); !s.ok()) return failed(s);
-    }
-  }
   const Catalog catalog = contents->of(manifest->front().cluster);
   bool is_stored = false;
   if (!catalog.manifests.empty()) {
@@ -168,7 +194,7 @@ std::optional<client::Error> ClusterAgent::record() {
   }
   if (!is_stored) {
     const Status put = put_marker(*destination_, catalog.path_of(file), encode_manifest(*manifest));
-    if (!put.ok()) return failed(put);
+    if (!put.ok()) return destination_error(put);
     monitor_.log(fmt::format("stored the list of keyspaces, which has {}", manifest->size()));
   }
   recorded_ = *manifest;
@@ -176,35 +202,58 @@ std::optional<client::Error> ClusterAgent::record() {
   return std::nullopt;
 }
 
+// An agent that waits for another one must stay, so that it can take over.
+bool ClusterAgent::has_given_up() const {
+  return std::ranges::all_of(workers_, [](const KeyspaceWorker& worker) {
+    return worker.is_stopped() ||
+           (worker.has_ended() && worker.result() && worker.result()->code != kBackedUpElsewhere);
+  });
+}
+
 bool ClusterAgent::tick() {
   const client::Result<Manifest> manifest = fetch();
+  if (workers_.empty()) {
+    error_ = manifest ? check_start(*manifest) : manifest.error();
+    monitor_.is_failing = error_.has_value();
+    if (error_) {
+      if (!client_ || error_->code == "local_failure" || error_->code == tools::kPlaintextRefused)
+        return false;
+      monitor_.log_failure("list the keyspaces", *error_);
+      return !monitor_.fatal_error();
+    }
+  }
+  // The workers start even if the manifest cannot be stored, because they prune a full destination.
   if (!manifest) {
     error_ = manifest.error();
   } else if (error_ || *manifest != recorded_ || Clock::now() >= next_check_) {
     error_ = record();
   }
   monitor_.is_failing = error_.has_value();
-  if (error_ && workers_.empty()) {
-    if (error_->code == "local_failure" || !client_) return false;
-    monitor_.log_failure("list the keyspaces", *error_);
-    return !monitor_.fatal_error();
-  }
   if (error_) monitor_.log_failure("record the list of keyspaces", error_->message);
   if (manifest) follow(error_ ? *manifest : recorded_);
+  if (has_given_up()) return false;
+  for (KeyspaceWorker& worker : workers_) {
+    if (!worker.is_stopped() && worker.has_ended()) worker.retry();
+  }
   return true;
 }
 
 std::optional<client::Error> ClusterAgent::finish() {
+  if (workers_.empty()) return error_;
+  const bool tries_again = !has_given_up();
   std::vector<KeyspaceWorker*> current;
   for (KeyspaceWorker& worker : workers_) {
-    if (!worker.is_stopped()) current.push_back(&worker);
+    if (worker.is_stopped()) continue;
+    const bool has_failed = worker.has_ended();
+    current.push_back(&worker);
     worker.stop();
+    if (has_failed && tries_again) worker.start();
   }
   std::optional<client::Error> first = error_;
   std::vector<std::string> problems;
   if (error_) problems.push_back("cannot record the list of keyspaces: " + error_->message);
   for (KeyspaceWorker* worker : current) {
-    const std::optional<client::Error> error = worker->result();
+    const std::optional<client::Error>& error = worker->result();
     if (!first) first = error;
     if (error) problems.push_back(fmt::format("keyspace '{}': {}", worker->name, error->message));
   }

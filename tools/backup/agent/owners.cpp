@@ -30,8 +30,7 @@ bool is_other_key(const std::string& key_check, const seal::KeyPtr& key) {
 }
 
 // A marker that is damaged or of a later format keeps all files.
-Result<Owner> read_owner(Destination& destination, const Catalog& catalog, const OwnerFile& file,
-                         const seal::KeyPtr& key) {
+Result<Owner> read_owner(Destination& destination, const Catalog& catalog, const OwnerFile& file) {
   std::string text;
   const Status read = destination.read(catalog.path_of(file), [&](Bytes piece) {
     text += piece.substr(0, kOwnerBytesMax - text.size());
@@ -41,12 +40,7 @@ Result<Owner> read_owner(Destination& destination, const Catalog& catalog, const
   Owner owner{file.owner, std::nullopt};
   auto marker = sdk::parse_json<nlohmann::json>(text);
   if (!marker.is_object() || marker["format"] != kOwnerFormat) return owner;
-  if (marker["key_check"].is_string() && is_other_key(marker["key_check"], key)) {
-    return invalid(fmt::format(
-        "{0}/{1} belongs to the backup '{2}', whose key differs: use another destination. If that "
-        "backup has ended, pass --replaces {2}",
-        destination.name(), catalog.cluster, owner.name));
-  }
+  if (marker["key_check"].is_string()) owner.key_check = marker["key_check"].get<std::string>();
   if (!marker["keep"].is_string()) return owner;
   if (const auto rules = parse_retention(marker["keep"].get<std::string>()))
     owner.retention = *rules;
@@ -65,14 +59,37 @@ Status record_owner(Destination& destination, const Catalog& catalog, const Agen
   return destination.remove({catalog.path_of(OwnerFile{options.replaces})});
 }
 
-Result<std::vector<Owner>> read_other_owners(Destination& destination, const Catalog& catalog,
-                                             const AgentOptions& options) {
+Result<std::vector<Owner>> read_owners(Destination& destination, const Catalog& catalog,
+                                       const std::vector<std::string>& skipped) {
   std::vector<Owner> owners;
   for (const OwnerFile& file : catalog.owners) {
-    if (file.owner == options.name || file.owner == options.replaces) continue;
-    Result<Owner> owner = read_owner(destination, catalog, file, options.key);
+    if (std::ranges::count(skipped, file.owner) != 0) continue;
+    Result<Owner> owner = read_owner(destination, catalog, file);
     if (!owner) return owner.status();
     owners.push_back(std::move(*owner));
+  }
+  return owners;
+}
+
+std::vector<StoredFile> files_to_prune(const Catalog& catalog, Retention own,
+                                       const std::vector<Owner>& others) {
+  for (const Owner& other : others) {
+    if (!other.retention) return {};
+    own = combine(own, *other.retention);
+  }
+  return obsolete_files(catalog, own);
+}
+
+Result<std::vector<Owner>> read_other_owners(Destination& destination, const Catalog& catalog,
+                                             const AgentOptions& options) {
+  auto owners = read_owners(destination, catalog, {options.name, options.replaces});
+  if (!owners) return owners;
+  for (const Owner& owner : *owners) {
+    if (!owner.key_check || !is_other_key(*owner.key_check, options.key)) continue;
+    return invalid(fmt::format(
+        "{0}/{1} belongs to the backup '{2}', whose key differs: use another destination. If that "
+        "backup has ended, pass --replaces {2}",
+        destination.name(), catalog.cluster, owner.name));
   }
   return owners;
 }

@@ -305,4 +305,12 @@ export default {
   statesIncomplete: "Some members did not return a hash.",
   downloadSnapshot: "Download snapshot", downloadStarted: "The download has started",
   snapshotBody: "The keys, users and password hashes of this keyspace only. Store it safely.",
+  wholeSnapshotBody: "The keys, users and password hashes of all keyspaces. Store it safely.",
+  snapshotLogin: "Each keyspace has its own users. This login is used in those that need one.",
+  snapshotIsPlaintext: "The cluster is encrypted, but this file will not be. " +
+    "For an encrypted one, run kvstore-client snapshot save --key-file.",
+  downloadPlaintext: "Download without encryption",
+  notOnThisNode: "it cannot be reached through this node",
+  snapshotLacks: (problems) => `These keyspaces were not saved (${problems}). ` +
+    "kvstore-client snapshot save can also reach other nodes, and use service keys.",
 };

@@ -302,4 +302,12 @@ export default {
   statesIncomplete: "部分成员未返回哈希。",
   downloadSnapshot: "下载快照", downloadStarted: "已开始下载",
   snapshotBody: "此备份仅包含当前键空间的键、用户和密码哈希，请妥善保管。",
+  wholeSnapshotBody: "此备份包含所有键空间的键、用户和密码哈希，请妥善保管。",
+  snapshotLogin: "每个键空间都有自己的用户。需要登录的键空间将使用此账号。",
+  snapshotIsPlaintext: "集群已加密，但此文件不会加密。" +
+    "如需加密，请运行 kvstore-client snapshot save --key-file。",
+  downloadPlaintext: "不加密下载",
+  notOnThisNode: "无法通过此节点访问",
+  snapshotLacks: (problems) => `以下键空间未能保存（${problems}）。` +
+    "kvstore-client snapshot save 还可以访问其他节点，并使用服务密钥。",
 };

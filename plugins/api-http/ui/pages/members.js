@@ -1,10 +1,11 @@
 // The members of the cluster, changes of membership, and maintenance.
 
 import {
-  action, apiUrl, badge, button, can, checkbox, cluster, consoleUrl, errorNotice, field, get, h,
-  input, isVoter, login, notice, number, openDialog, pageHead, problemsOf, refreshCluster, request,
-  responds, saveFile, spareVoters, t, table, toast,
+  action, badge, button, can, checkbox, cluster, consoleUrl, errorNotice, field, get, h, input,
+  isVoter, notice, number, openDialog, pageHead, problemsOf, refreshCluster, request, responds,
+  spareVoters, t, table, toast,
 } from "./shared.js";
+import { downloadSnapshot } from "./snapshot.js";
 
 // The members of other keyspaces follow from their replicas.
 const managesMembers = () => can("members") && !cluster.status.group;
@@ -120,14 +121,6 @@ function comparisonView({ agree, complete, members }) {
     h("div", h("dt", member.node_id), h("dd", member.error ?? h("code", member.hash)))))];
 }
 
-// The browser streams the file to disk itself. A link cannot carry a token, so it has a ticket.
-async function downloadSnapshot() {
-  const { ticket } = login.hasToken ? await request("POST", "/auth/ticket") : {};
-  const consistency = cluster.status.leader ? null : "stale";
-  saveFile(apiUrl("/admin/snapshot", { ticket, consistency }));
-  toast(t.downloadStarted);
-}
-
 function maintenanceCard({ title, body, capability, symbol, task, run }, result) {
   return h("section.card.padded.stack",
     h("div", h("h3", title), h("p.muted", body)),
@@ -154,7 +147,8 @@ export function membersPage() {
       maintenanceCard({ title: t.compareStates, body: t.compareBody, capability: "maintain",
         symbol: "members", task: comparing, run: compare },
       comparison && comparisonView(comparison)),
-      maintenanceCard({ title: t.downloadSnapshot, body: t.snapshotBody, capability: "backup",
+      maintenanceCard({ title: t.downloadSnapshot, capability: "backup",
+        body: cluster.status.group ? t.snapshotBody : t.wholeSnapshotBody,
         symbol: "download", task: downloading, run: downloadSnapshot })),
   ];
   return { title: () => t.members, view };

@@ -1,0 +1,58 @@
+// Keeps the values of an encrypted cluster from being copied to a place without encryption.
+#pragma once
+
+#include <algorithm>
+#include <cstdlib>
+#include <optional>
+#include <string>
+
+#include <kvstore/client/client.hpp>
+
+#include <nlohmann/json.hpp>
+
+namespace kvstore::tools {
+
+// The code of the refusal, which repeating cannot fix.
+inline constexpr const char* kPlaintextRefused = "plaintext_refused";
+
+// Returns true if the node that responds, or any member that it knows, has encryption at rest.  A
+// node of 0.3.0 tells only about itself, and only over HTTP while it has a leader.  An earlier one
+// does not tell, and counts as encrypted.
+inline client::Result<bool> is_encrypted(client::Client& client) {
+  using nlohmann::json;
+  const auto status = client.status();
+  if (!status) return status.error();
+  const json document = json::parse(status->json, nullptr, false);
+  const auto field = [](const json& object, const char* name) {
+    return object.contains(name) ? object[name] : json();
+  };
+  const auto encrypts = [&](const json& node) {
+    return std::ranges::any_of(field(node, "plugins"), [&](const json& plugin) {
+      return field(plugin, "role") == "encryption";
+    });
+  };
+  const json node = field(document, "node");
+  if (encrypts(node) || std::ranges::any_of(field(document, "members"), encrypts)) return true;
+  const std::string version = field(node, "version").dump();
+  if (!version.starts_with("\"0.") || std::atoi(version.c_str() + 3) >= 4) return false;
+  const auto mirror = client.mirror_json("");
+  if (mirror) return field(json::parse(*mirror, nullptr, false), "stores_plaintext") != true;
+  if (mirror.error().http_status == 404) return true;
+  client::Error error = mirror.error();
+  error.message = "cannot tell whether the cluster is encrypted, so pass --key-file or " +
+                  ("--allow-plaintext: " + error.message);
+  return error;
+}
+
+// For a command that has neither --key-file nor --allow-plaintext.  Returns the refusal, or the
+// error of asking the cluster.
+inline std::optional<client::Error> check_plaintext(client::Client& client) {
+  const client::Result<bool> encrypted = is_encrypted(client);
+  if (!encrypted) return encrypted.error();
+  if (!*encrypted) return std::nullopt;
+  return client::Error{client::ErrorKind::kRefused, kPlaintextRefused,
+                       "the cluster is encrypted, or too old to tell: encrypt the copy with "
+                       "--key-file, or pass --allow-plaintext"};
+}
+
+}  // namespace kvstore::tools
