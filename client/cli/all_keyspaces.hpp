@@ -1,7 +1,8 @@
-// The parts that the commands with --all-keyspaces share.
+// The parts that the commands for several keyspaces share.
 #pragma once
 
 #include "backup/manifest.hpp"
+#include "backup_selection.hpp"
 #include "commands_backup.hpp"
 #include "json_out.hpp"
 #include "restore_directory.hpp"
@@ -10,8 +11,8 @@ namespace kvstore::cli {
 
 CLI::Option* add_all_keyspaces(CLI::App& command, Options& options, const std::string& help);
 void add_token_dir(CLI::App& command, Options& options);
-// Adds --all-keyspaces and --skip-keyspace to a command that has --as-keyspace.
-CLI::Option* add_restore_of_all(CLI::App& command, Options& options);
+// Adds --all-keyspaces, --skip-keyspace and --allow-plaintext to a command that has --as-keyspace.
+void add_restore_options(CLI::App& command, Options& options);
 
 // Adds the name of the keyspace to an error.
 Status in_keyspace(const std::string& name, const Status& status);
@@ -26,21 +27,11 @@ struct KeyspaceReport {
   std::string text;
 };
 
-struct ClusterBackup {
-  backup::Contents contents;
-  backup::Manifest manifest;
-};
-
-// Lists --from, and reads the manifest for --until, or the newest one.  Selects the cluster as
-// open_backup() does.
-Result<ClusterBackup> open_cluster_backup(const Options& options, Io& io);
-
-// Fails if the backup of the keyspace ends long before the newest one.  The agent may have lost
-// access to it, or have missed its deletion.
-Status check_backup_age(const ClusterBackup& found, const backup::ManifestEntry& keyspace);
-
 // Runs a command on the backup of each keyspace, and combines what it prints.  Continues after a
 // failure, and finally names the keyspaces that failed.
+Status for_each_keyspace(const Options& options, const BackupSelection& selected, Io& io,
+                         FunctionRef<Status(const backup::ManifestEntry& keyspace, Io& io)> run);
+// Likewise, for the result of select_backup().
 Status for_each_backup(const Options& options, Io& io,
                        FunctionRef<Status(BackupSource source, Io& io)> run);
 
@@ -50,8 +41,9 @@ using PlaceKeyspace =
                        RestorePlan plan, KeyspaceReport* report)>;
 
 // Prepares --data-dir for a new cluster with the keyspaces of the manifest, and prints the result.
-// Requires check_data_dir().  If it fails, the server refuses the directory until it is repeated.
-Status restore_all_keyspaces(const Options& options, backup::Manifest manifest, Io& io,
-                             PlaceKeyspace place);
+// Requires check_data_dir().  If it fails, an earlier content stays, and the server refuses a new
+// directory.  `common` has what the plans of all keyspaces share.
+Status restore_all_keyspaces(const Options& options, backup::Manifest manifest,
+                             const RestorePlan& common, Io& io, PlaceKeyspace place);
 
 }  // namespace kvstore::cli

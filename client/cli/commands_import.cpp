@@ -1,5 +1,6 @@
 // The import command, which loads an export from kvstore, Consul or etcd.
 #include <algorithm>
+#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <vector>
@@ -83,6 +84,15 @@ class ImportWriter {
     done_ = last_;
     bytes_ = 0;
     puts_.clear();
+    return true;
+  }
+
+  // Sends the following entries to another keyspace.
+  bool reconnect(const client::ClientOptions& options) {
+    if (!flush()) return false;
+    auto created = client::Client::create(options);
+    if (!created) return fail_with(created.error());
+    client_ = std::move(*created);
     return true;
   }
 
@@ -208,6 +218,27 @@ class Import {
                                [&](const auto& prefix) { return entry.key.starts_with(prefix); });
   }
 
+  // --keyspace copies one keyspace into another.  The variable may be set for other commands.
+  std::optional<std::string> check_keyspace(const ImportEntry& entry) {
+    if (options_.keyspace.empty() || entry.keyspace.empty()) return std::nullopt;
+    if (source_keyspace_.empty()) source_keyspace_ = entry.keyspace;
+    if (entry.keyspace != source_keyspace_)
+      return "it has several keyspaces: omit --keyspace and KVSTORE_KEYSPACE, or export only one";
+    const char* variable = std::getenv("KVSTORE_KEYSPACE");
+    if (entry.keyspace == options_.keyspace || variable == nullptr || variable != options_.keyspace)
+      return std::nullopt;
+    return "its keys are from the keyspace '" + entry.keyspace + "', but KVSTORE_KEYSPACE is '" +
+           options_.keyspace + "': unset the variable";
+  }
+
+  // Without --keyspace, an entry goes to the keyspace that it names.
+  bool follow_keyspace(const ImportEntry& entry) {
+    if (!options_.keyspace.empty() || entry.keyspace == target_keyspace_) return true;
+    client::ClientOptions target = options_.client_options();
+    target.keyspace = target_keyspace_ = entry.keyspace;
+    return writer_.reconnect(target);
+  }
+
   std::optional<std::string> check_count(uint64_t entries) const {
     if (entries == 0) return kEmptyInput;
     if (options_.skip <= entries) return std::nullopt;
@@ -220,10 +251,11 @@ class Import {
     Progress progress(io_, "checking");
     progress.set_total(bytes, "bytes");
     ImportReader reader(in, rules_);
-    auto error = reader.read([&](const ImportEntry&) {
+    auto error = reader.read([&](const ImportEntry& entry) {
       progress.update(reader.bytes());
-      return true;
+      return !(misdirection_ = check_keyspace(entry));
     });
+    if (!error) error = misdirection_;
     if (!error) error = check_count(reader.entries());
     const std::string name = options_.file == "-" ? "standard input" : options_.file;
     if (error && !options_.deletes_keys && name.ends_with(".deleted"))
@@ -254,6 +286,7 @@ class Import {
     auto problem = reader.read([&](ImportEntry& entry) {
       progress.update(reader.bytes(), std::to_string(writer_.done()) + " entries done");
       if (entry.number <= options_.skip) return true;
+      if ((misdirection_ = check_keyspace(entry)) || !follow_keyspace(entry)) return false;
       if (entry.number == options_.skip + 1 &&
           !raise_revision(std::max(etcd_revision_, reader.etcd_revision())))
         return false;
@@ -269,6 +302,7 @@ class Import {
         flagged_keys_.push_back(entry.key);
       return writer_.add(entry);
     });
+    if (!problem) problem = misdirection_;
     if (!problem && !writer_.error()) problem = check_count(reader.entries());
     const bool all = !writer_.error() && !problem && writer_.flush();
     progress.finish();
@@ -333,6 +367,8 @@ class Import {
   const ImportReader::Rules rules_;
   uint64_t leased_ = 0, excluded_ = 0, flagged_ = 0, etcd_revision_ = 0;
   std::vector<std::string> flagged_keys_;
+  std::string source_keyspace_, target_keyspace_;
+  std::optional<std::string> misdirection_;  // from check_keyspace()
 };
 
 int run_import(const Options& options, client::Client& client, Io& io) {

@@ -24,29 +24,27 @@ namespace {
 // The number of revisions that `backup deletions` shows.
 constexpr size_t kDeletionsShownMax = 20;
 
-// An opened destination and the key of its files.
-struct Backups {
-  restore::MomentReader reader(const Options& options) const {
-    return {source.destination.get(),
-            source.catalog,
-            key,
-            {options.restore.revision, options.restore.until_ms}};
+// The selected backup, and the key of its files.
+struct Backups : BackupSelection {
+  restore::MomentReader reader(const backup::ManifestEntry& keyspace,
+                               const restore::Moment& moment = {}) const {
+    return {destination.get(), contents.of(keyspace.cluster), key, moment};
   }
 
-  BackupSource source;
   seal::KeyPtr key;
+  bool is_single = true;  // the command prints the result of one keyspace, without its name
 };
 
 template <Status (*Run)(const Options&, const Backups&, Io&)>
-int with_backups(const Options& options, client::Client&, Io& io) {
+Status with_backups(const Options& options, Io& io) {
   const Result<seal::KeyPtr> key = read_key_file(options);
-  if (!key) return fail_locally(options, io, key.status().message());
-  const auto run_on = [&](Result<BackupSource> source, Io& own) {
-    return source ? Run(options, {std::move(*source), *key}, own) : source.status();
-  };
-  const Status status = options.all_keyspaces ? for_each_backup(options, io, run_on)
-                                              : run_on(open_backup(options, io), io);
-  return status.ok() ? kExitDone : fail_locally(options, io, status.message());
+  if (!key) return key.status();
+  Result<BackupSelection> selected = select_backup(options, io);
+  if (!selected) return selected.status();
+  const bool has_one = selected->keyspaces.size() == 1;
+  if (!has_one && (options.restore.revision || !options.as_keyspace.empty()))
+    return invalid("the backup has several keyspaces: name one with --keyspace");
+  return Run(options, {std::move(*selected), *key, has_one && !options.all_keyspaces}, io);
 }
 
 void warn_of_skipped(const restore::MomentReader& reader, Io& io) {
@@ -58,19 +56,23 @@ std::string moment_text(const restore::MomentReader& reader) {
 }
 
 // Other clusters in the destination may be earlier restores, whose clients still run.
-Result<uint64_t> first_new_revision(const Options& options, const BackupSource& source) {
-  const Result<backup::Contents> contents = backup::read_contents(*source.destination);
-  if (!contents) return contents.status();
-  uint64_t newest = restore::newest_revision(source.catalog);
-  for (const backup::Catalog& catalog : contents->clusters)
-    newest = std::max(newest, restore::newest_revision(catalog));
-  return new_revision(options, newest);
+Result<uint64_t> first_new_revision(const Options& options, const Backups& backups) {
+  uint64_t first = 0;
+  for (const backup::Catalog& catalog : backups.contents.clusters) {
+    const auto& bases = catalog.bases;
+    const Result<uint64_t> revision =
+        new_revision(options, restore::newest_revision(catalog),
+                     bases.empty() ? std::nullopt : std::optional(bases.front().time_ms));
+    if (!revision) return revision;
+    first = std::max(first, *revision);
+  }
+  return first;
 }
 
-Json restore_document(const Backups& backups, const restore::MomentReader& reader,
+Json restore_document(const backup::ManifestEntry& keyspace, const restore::MomentReader& reader,
                       std::optional<uint64_t> keys, uint64_t first_revision) {
   return {{"restored", true},
-          {"cluster_id", backups.source.catalog.cluster},
+          {"cluster_id", keyspace.cluster},
           {"revision", reader.revision()},
           {"time", backup::time_text(reader.time_ms())},
           {"time_ms", reader.time_ms()},
@@ -80,42 +82,6 @@ Json restore_document(const Backups& backups, const restore::MomentReader& reade
           {"rules_complete", reader.has_all_rules()},
           {"rules_time_ms", reader.rules_time_ms()},
           {"new_revision", first_revision}};
-}
-
-Status restore_moment(const Options& options, const Backups& backups, Io& io) {
-  const Result<uint64_t> revision = first_new_revision(options, backups.source);
-  if (!revision) return revision.status();
-  restore::MomentReader reader = backups.reader(options);
-  const RestorePlan plan{.revision = *revision,
-                         .if_new = options.restore.if_new,
-                         .is_chosen = options.restore.revision || options.restore.until_ms};
-  RestoreTarget target(options);
-  const Result<std::optional<uint64_t>> keys =
-      place_moment(&reader, backups.key, target.path(), plan, io);
-  if (!keys) return keys.status();
-  if (Status s = target.commit(io); !s.ok()) return s;
-  warn_of_skipped(reader, io);
-  const backup::BaseFile& base = reader.chain().base;
-  if (!reader.has_all_rules())
-    io.err << "Warning: the backup may lack changes of users, roles, service keys and quotas that "
-              "precede this moment.\n";
-  io.err << "Users, roles and service keys are those of "
-         << backup::time_text(reader.rules_time_ms())
-         << ". Credentials that were revoked since then are valid again.\n";
-  if (options.format == Format::kJson) {
-    print_json(restore_document(backups, reader, *keys, *revision), io.out);
-    return Status();
-  }
-  io.out << "OK " << moment_text(reader) << (*keys ? ", " + count_text(**keys, "key") : "")
-         << ", in " << escape(options.data_dir) << '\n'
-         << fmt::format("It consists of the base of {} (revision {}) and {}.\n",
-                        backup::time_text(base.time_ms), base.revision,
-                        count_text(reader.changes(), "change", io.out_is_terminal))
-         << next_step(options, *revision,
-                      "To create it, start kvstore-server on this directory with --initial-members "
-                      "or --bootstrap.");
-  if (backups.key) io.out << "The files are encrypted: set encryption.restore_key to their key.\n";
-  return Status();
 }
 
 // Returns the newest moment of the backup that is not after `until_ms`.  If there is none, or if
@@ -137,81 +103,142 @@ uint64_t newest_moment_until(const backup::Catalog& catalog, uint64_t until_ms) 
   return std::min(until_ms, chain.last_time_ms());
 }
 
-Status restore_whole_backup(const Options& options, Io& io) {
-  const Result<seal::KeyPtr> key = read_key_file(options);
-  if (!key) return key.status();
-  const Result<ClusterBackup> found = open_cluster_backup(options, io);
-  if (!found) return found.status();
-  Backups backups{{backup::Destination::open(options.backup.destination).value(), {}, {}}, *key};
-  const Result<uint64_t> revision = first_new_revision(options, backups.source);
-  if (!revision) return revision.status();
+// Returns the moment of one keyspace.  Those of a whole backup end at slightly different times.
+Result<restore::Moment> moment_of(const Options& options, const Backups& backups,
+                                  const backup::ManifestEntry& keyspace, Io& io) {
   const std::optional<uint64_t>& until_ms = options.restore.until_ms;
+  restore::Moment moment{options.restore.revision, until_ms};
+  if (backups.is_single) return moment;
   // After a slip in the time zone, the newest state would have the mistake that is being undone.
   if (until_ms.value_or(0) > tools::unix_time_ms())
     return invalid("--until is in the future: without a zone, its time is in UTC");
+  Status age = until_ms ? Status() : check_backup_age(backups, keyspace);
+  if (until_ms)
+    moment.time_ms = newest_moment_until(backups.contents.of(keyspace.cluster), *until_ms);
+  if (moment.time_ms != until_ms) {
+    const std::string time = backup::time_text(*moment.time_ms);
+    if (*moment.time_ms + kKeyspaceLagMsMax < *until_ms)
+      age = invalid("its last moment before --until is " + time);
+    io.err << "The keyspace '" << keyspace.name << "' is restored as of " << time << ".\n";
+  }
+  if (age.ok() || options.restore.allows_outdated) return moment;
+  return invalid(age.message() + ": pass --allow-outdated to accept that");
+}
+
+Status restore_one_keyspace(const Options& options, const Backups& backups, RestorePlan plan,
+                            Io& io) {
+  const backup::ManifestEntry& keyspace = backups.keyspaces.front();
+  restore::MomentReader reader =
+      backups.reader(keyspace, {options.restore.revision, options.restore.until_ms});
+  plan.settings = keyspace.settings;
+  RestoreTarget target(options);
+  const auto keys = place_moment(&reader, backups.key, target.path(), plan, io);
+  if (!keys) return keys.status();
+  if (Status s = target.commit(io); !s.ok()) return s;
+  warn_of_skipped(reader, io);
+  if (options.format == Format::kJson) {
+    print_json(restore_document(keyspace, reader, *keys, plan.revision), io.out);
+    return Status();
+  }
+  const backup::BaseFile& base = reader.chain().base;
+  io.out << "OK " << moment_text(reader) << (*keys ? ", " + count_text(**keys, "key") : "")
+         << ", in " << escape(options.data_dir) << '\n'
+         << fmt::format("It consists of the base of {} (revision {}) and {}.\n",
+                        backup::time_text(base.time_ms), base.revision,
+                        count_text(reader.changes(), "change", io.out_is_terminal))
+         << next_step(options, plan.revision,
+                      "To create it, start kvstore-server on this directory with --initial-members "
+                      "or --bootstrap.")
+         << key_advice(options);
+  return Status();
+}
+
+Status restore_whole_backup(const Options& options, const Backups& backups,
+                            const RestorePlan& common, Io& io) {
+  if (!backups.is_whole) {
+    return invalid(backups.destination->name() +
+                   " has separate backups of several keyspaces: name one with --keyspace");
+  }
   const auto place = [&](const backup::ManifestEntry& keyspace, const std::filesystem::path& dir,
                          RestorePlan plan, KeyspaceReport* report) -> Status {
-    backups.source.catalog = found->contents.of(keyspace.cluster);
-    restore::Moment moment;
-    if (until_ms) moment.time_ms = newest_moment_until(backups.source.catalog, *until_ms);
-    restore::MomentReader reader(backups.source.destination.get(), backups.source.catalog, *key,
-                                 moment);
-    plan.revision = *revision;
-    plan.if_new = options.restore.if_new;
-    plan.is_chosen = until_ms.has_value();
-    const auto keys = place_moment(&reader, *key, dir, std::move(plan), io);
+    const Result<restore::Moment> moment = moment_of(options, backups, keyspace, io);
+    if (!moment) return moment.status();
+    restore::MomentReader reader = backups.reader(keyspace, *moment);
+    plan.settings = keyspace.settings;
+    const auto keys = place_moment(&reader, backups.key, dir, std::move(plan), io);
     if (!keys) return keys.status();
     warn_of_skipped(reader, io);
-    if (moment.time_ms != until_ms) {
-      io.err << fmt::format(
-          "Warning: keyspace '{}' is restored as of {}. The backup cannot confirm that it was "
-          "unchanged until {}.\n",
-          keyspace.name, backup::time_text(*moment.time_ms), backup::time_text(*until_ms));
-    }
-    if (Status s = until_ms ? Status() : check_backup_age(*found, keyspace); !s.ok())
-      io.err << "Warning: " << in_keyspace(keyspace.name, s).message() << ".\n";
-    if (!reader.has_all_rules()) {
-      io.err << "Warning: the backup of '" << keyspace.name
-             << "' may lack changes of users, roles, service keys and quotas after "
-             << backup::time_text(reader.rules_time_ms()) << ".\n";
-    }
-    report->add(keyspace.name, restore_document(backups, reader, *keys, *revision),
+    report->add(keyspace.name, restore_document(keyspace, reader, *keys, common.revision),
                 moment_text(reader) + (*keys ? ", " + count_text(**keys, "key") : "") + '\n');
     return Status();
   };
-  Status status = restore_all_keyspaces(options, found->manifest, io, place);
-  if (status.ok()) io.err << "Credentials that were revoked after these times are valid again.\n";
-  return status;
+  // So that --skip-keyspace finds them.  check_all_listed() has ensured that it names them all.
+  backup::Manifest manifest = backups.keyspaces;
+  for (const std::string& name : backups.unlisted) manifest.push_back({name, "", ""});
+  return restore_all_keyspaces(options, std::move(manifest), common, io, place);
 }
 
-int run_backup_restore(const Options& options, client::Client& client, Io& io) {
+Status restore_backups(const Options& options, const Backups& backups, Io& io) {
+  if (Status s = check_all_listed(backups, options); !s.ok()) return s;
+  const Result<uint64_t> revision = first_new_revision(options, backups);
+  if (!revision) return revision.status();
+  const RestoreOptions& given = options.restore;
+  const RestorePlan plan{.revision = *revision,
+                         .if_new = given.if_new,
+                         .is_chosen = given.revision || given.until_ms,
+                         .allows_plaintext = options.allows_plaintext,
+                         .allows_revoked = given.allows_revoked};
+  if (!backups.is_whole && backups.is_single && !given.skipped_keyspaces.empty())
+    return invalid("only one keyspace is restored: omit --skip-keyspace");
+  return backups.is_single && given.skipped_keyspaces.empty()
+             ? restore_one_keyspace(options, backups, plan, io)
+             : restore_whole_backup(options, backups, plan, io);
+}
+
+Status run_backup_restore(const Options& options, Io& io) {
   if (options.restore.if_new && is_data_dir_used(options.data_dir)) {
-    return print_result(options, io, {{"restored", false}},
-                        "OK " + escape(options.data_dir) + " is not new: nothing was restored\n");
+    print_result(options, io, {{"restored", false}},
+                 "OK " + escape(options.data_dir) + " is not new: nothing was restored\n");
+    return Status();
   }
-  if (Status s = check_data_dir(options, options.all_keyspaces); !s.ok())
-    return fail_locally(options, io, s.message());
-  if (options.all_keyspaces) return offline<restore_whole_backup>(options, client, io);
-  return with_backups<restore_moment>(options, client, io);
+  if (Status s = check_data_dir(options); !s.ok()) return s;
+  return with_backups<restore_backups>(options, io);
 }
 
-Status export_moment(const Options& options, const Backups& backups, Io& io) {
-  restore::MomentReader reader = backups.reader(options);
-  ExportWriter writer(io.out);
-  const Status unwritten(Code::kIo, "cannot write to standard output");
-  const Status read = restore::read_keys(&reader, options.prefix, [&](const client::Item& item) {
-    return writer.add(item) ? Status() : unwritten;
+Status export_keyspace(const Options& options, const Backups& backups,
+                       const backup::ManifestEntry& keyspace, ExportWriter* writer, Io& io) {
+  const Result<restore::Moment> moment = moment_of(options, backups, keyspace, io);
+  if (!moment) return moment.status();
+  restore::MomentReader reader = backups.reader(keyspace, *moment);
+  // Where there are no other keyspaces, the lines are those of `export`.
+  const bool is_named = keyspace.name != "default" ||
+                        std::ranges::any_of(backups.contents.clusters,
+                                            [](auto& one) { return !one.keyspace.empty(); }) ||
+                        !backups.is_single;
+  const uint64_t before = writer->keys();
+  Status read = restore::read_keys(&reader, options.prefix, [&](const client::Item& item) {
+    return writer->add(item, is_named ? keyspace.name : "") ? Status() : Status(Code::kIo);
   });
-  if (!writer.finish(/*complete=*/read.ok())) return unwritten;
-  if (!read.ok()) {
-    // `import` rejects this line.  In a pipe, it cannot see the exit status.
-    io.out << Json{{"export_failed", true}}.dump() << '\n';
-    return read;
-  }
+  if (!read.ok()) return read;
   warn_of_skipped(reader, io);
-  io.err << "Exported " << count_text(writer.keys(), "key") << " at " << moment_text(reader)
+  io.err << "Exported " << count_text(writer->keys() - before, "key")
+         << (is_named ? " of '" + keyspace.name + "'" : "") << " at " << moment_text(reader)
          << '\n';
   return Status();
+}
+
+Status export_backups(const Options& options, const Backups& backups, Io& io) {
+  ExportWriter writer(io.out);
+  Status read;
+  for (const backup::ManifestEntry& keyspace : backups.keyspaces) {
+    if (!read.ok()) break;
+    read = export_keyspace(options, backups, keyspace, &writer, io);
+    if (!backups.is_single) read = in_keyspace(keyspace.name, read);
+  }
+  if (!writer.finish(/*complete=*/read.ok())) return {Code::kIo, "cannot write to standard output"};
+  // `import` rejects this line.  In a pipe, it cannot see the exit status.
+  if (!read.ok()) io.out << Json{{"export_failed", true}}.dump() << '\n';
+  return read;
 }
 
 // The keys that one revision deleted.
@@ -222,7 +249,8 @@ struct Deletion {
 
 // Adds the deletions in one file to `found`, and keeps only the newest ones.
 Status find_deletions(const Options& options, const Backups& backups,
-                      const backup::ChangeFile& file, std::map<uint64_t, Deletion>* found) {
+                      const backup::Catalog& catalog, const backup::ChangeFile& file,
+                      std::map<uint64_t, Deletion>* found) {
   Deletion last;
   const auto keep_last = [&] {
     if (last.keys != 0 && last.keys >= options.restore.at_least) (*found)[last.revision] = last;
@@ -239,14 +267,15 @@ Status find_deletions(const Options& options, const Backups& backups,
     last.keys++;
     return Status();
   };
-  const BackupSource& source = backups.source;
-  Status read = backup::read_changes(*source.destination, source.catalog, file, backups.key, take);
+  Status read = backup::read_changes(*backups.destination, catalog, file, backups.key, take);
   keep_last();
   return read;
 }
 
-Status list_deletions(const Options& options, const Backups& backups, Io& io) {
-  const std::vector<backup::ChangeFile>& files = backups.source.catalog.changes;
+Result<std::map<uint64_t, Deletion>> newest_deletions(const Options& options,
+                                                      const Backups& backups,
+                                                      const backup::Catalog& catalog, Io& io) {
+  const std::vector<backup::ChangeFile>& files = catalog.changes;
   std::map<uint64_t, Deletion> found;
   Progress progress(io, "backup deletions");
   progress.set_total(files.size(), "files");
@@ -254,7 +283,7 @@ Status list_deletions(const Options& options, const Backups& backups, Io& io) {
     const backup::ChangeFile& file = files[files.size() - 1 - done];
     if (found.size() == kDeletionsShownMax && file.last < found.begin()->first) continue;
     if (options.restore.since_ms > file.time_ms) break;
-    const Status read = find_deletions(options, backups, file, &found);
+    const Status read = find_deletions(options, backups, catalog, file, &found);
     if (read.ok()) continue;
     if (read.code() != Code::kInvalid || done == 0) return read;
     progress.finish();
@@ -262,19 +291,36 @@ Status list_deletions(const Options& options, const Backups& backups, Io& io) {
     break;
   }
   progress.finish();
+  return found;
+}
+
+Status list_deletions(const Options& options, const Backups& backups, Io& io) {
   Json list = Json::array();
-  Table table({"REVISION", "TIME", "USER", "KEYS", "FIRST KEY"});
-  for (const auto& [revision, one] : found) {
-    if (one.time_ms < options.restore.since_ms) continue;
-    const std::string time = backup::time_text(one.time_ms);
-    list.push_back({{"revision", revision}, {"time", time}, {"keys", one.keys}});
-    if (!one.user.empty()) list.back()["user"] = one.user;
-    add_key(list.back(), one.first_key);
-    table.add({{std::to_string(revision)},
-               {time},
-               {one.user.empty() ? "-" : escape(one.user)},
-               {std::to_string(one.keys)},
-               {shorten(one.first_key, kValueColumns, io.out_is_terminal)}});
+  Table table = backups.is_single
+                    ? Table({"REVISION", "TIME", "USER", "KEYS", "FIRST KEY"})
+                    : Table({"REVISION", "TIME", "USER", "KEYS", "KEYSPACE", "FIRST KEY"});
+  for (const backup::ManifestEntry& keyspace : backups.keyspaces) {
+    const auto found =
+        newest_deletions(options, backups, backups.contents.of(keyspace.cluster), io);
+    if (!found)
+      return backups.is_single ? found.status() : in_keyspace(keyspace.name, found.status());
+    for (const auto& [revision, one] : *found) {
+      if (one.time_ms < options.restore.since_ms) continue;
+      const std::string time = backup::time_text(one.time_ms);
+      list.push_back({{"revision", revision},
+                      {"time", time},
+                      {"keys", one.keys},
+                      {"keyspace", keyspace.name}});
+      if (!one.user.empty()) list.back()["user"] = one.user;
+      add_key(list.back(), one.first_key);
+      std::vector<Cell> row{{std::to_string(revision)},
+                            {time},
+                            {one.user.empty() ? "-" : escape(one.user)},
+                            {std::to_string(one.keys)}};
+      if (!backups.is_single) row.push_back({keyspace.name});
+      row.push_back({shorten(one.first_key, kValueColumns, io.out_is_terminal)});
+      table.add(std::move(row));
+    }
   }
   if (options.format == Format::kJson) {
     print_json({{"deletions", std::move(list)}}, io.out);
@@ -286,9 +332,9 @@ Status list_deletions(const Options& options, const Backups& backups, Io& io) {
 
 // Reads every file, reports each unusable one, and returns the number of intact ones.  Files before
 // `newest` may have another key.
-Result<uint64_t> check_all_files(const Backups& backups, const backup::BaseFile& newest, Io& io) {
-  backup::Destination& destination = *backups.source.destination;
-  const backup::Catalog& catalog = backups.source.catalog;
+Result<uint64_t> check_all_files(const Backups& backups, const backup::Catalog& catalog,
+                                 const backup::BaseFile& newest, Io& io) {
+  backup::Destination& destination = *backups.destination;
   const size_t files = catalog.bases.size() + catalog.changes.size();
   Progress progress(io, "backup verify");
   progress.set_total(files, "files");
@@ -333,33 +379,41 @@ Result<uint64_t> check_all_files(const Backups& backups, const backup::BaseFile&
                   unusable, files, destination.name()));
 }
 
-Status verify_backups(const Options& options, const Backups& backups, Io& io) {
-  const backup::Catalog& catalog = backups.source.catalog;
-  for (const backup::Catalog& other : backups.source.skipped) {
-    io.err << "Skipped the " << (other.keyspace == catalog.keyspace ? "older " : "") << "cluster "
-           << cluster_text(other) << ": check it with --cluster " << other.cluster << '\n';
-  }
+Status verify_keyspace(const Options& options, const Backups& backups,
+                       const backup::ManifestEntry& keyspace, Io& io) {
+  const backup::Catalog catalog = backups.contents.of(keyspace.cluster);
   const uint64_t newest = restore::newest_revision(catalog);
   const Result<backup::Chain> chain = catalog.chain_to_revision(newest);
   if (!chain) return chain.status();
-  const Result<uint64_t> files = check_all_files(backups, chain->base, io);
+  const Result<uint64_t> files = check_all_files(backups, catalog, chain->base, io);
   if (!files) return files.status();
   Json document{{"cluster_id", catalog.cluster}, {"files", *files}, {"revision", newest}};
   std::string text = fmt::format("OK {} of cluster {}: intact up to revision {}\n",
                                  count_text(*files, "file"), cluster_text(catalog), newest);
   if (options.restore.starts_server) {
-    restore::MomentReader reader = backups.reader(options);
-    const Result<uint64_t> keys = run_trial_restore(&reader, backups.source.destination.get(),
-                                                    backups.key, newest, options, io);
+    restore::MomentReader reader = backups.reader(keyspace);
+    const Result<uint64_t> keys =
+        run_trial_restore(&reader, backups.destination.get(), backups.key, newest, options, io);
     if (!keys) return keys.status();
     document["keys"] = *keys;
     text += fmt::format("Restored {} and compared its {}.\n", moment_text(reader),
                         count_text(*keys, "key"));
   }
-  if (Status s = backup::mark_verified(*backups.source.destination, catalog, *chain); !s.ok())
+  if (Status s = backup::mark_verified(*backups.destination, catalog, *chain); !s.ok())
     io.err << "Cannot mark the backup as verified: " << escape(s.message()) << '\n';
+  if (Status s = check_backup_age(backups, keyspace); !s.ok())
+    return invalid(s.message() + ": see the agent's log");
   print_result(options, io, document, text);
   return Status();
+}
+
+Status verify_backups(const Options& options, const Backups& backups, Io& io) {
+  const auto verify = [&](const backup::ManifestEntry& keyspace, Io& own) {
+    return verify_keyspace(options, backups, keyspace, own);
+  };
+  if (Status s = check_all_listed(backups, options); !s.ok()) return s;
+  return backups.is_single ? verify(backups.keyspaces.front(), io)
+                           : for_each_keyspace(options, backups, io, verify);
 }
 
 template <typename Target>
@@ -377,6 +431,8 @@ void add_moment(CLI::App& command, Options& options) {
                                 "(default: the newest state)");
   add_number(command, "--revision", options.restore.revision, "The state after this revision")
       ->excludes(until);
+  command.add_flag("--allow-outdated", options.restore.allows_outdated,
+                   "Accept a keyspace whose backup ends more than 10 minutes too early");
 }
 
 }  // namespace
@@ -388,13 +444,14 @@ void add_backup_restore_commands(CLI::App& backup, Options& options) {
     add_backup_key(command, options);
     return command;
   };
-  CLI::App& verify = add("verify", with_backups<verify_backups>, "Read and check every file");
-  add_all_keyspaces(verify, options, "Check the backup of each current keyspace")
+  CLI::App& verify =
+      add("verify", offline<with_backups<verify_backups>>, "Read and check every file");
+  add_all_keyspaces(verify, options, "Check every keyspace, even if KVSTORE_KEYSPACE is set")
       ->envname("KVSTORE_BACKUP_ALL_KEYSPACES");
   verify.add_flag("--restore", options.restore.starts_server,
                   "Also restore the newest state in a temporary server, and compare every key");
 
-  CLI::App& restore = add("restore", run_backup_restore,
+  CLI::App& restore = add("restore", offline<run_backup_restore>,
                           "Prepare the data directory of a new cluster with the state at a moment");
   add_moment(restore, options);
   restore.add_option("--data-dir", options.data_dir, "Data directory; must be new or empty")
@@ -407,15 +464,19 @@ void add_backup_restore_commands(CLI::App& backup, Options& options) {
                 "Do nothing if the directory belongs to a node or holds an earlier restore")
       ->excludes(force);
   add_number(restore, "--revision-gap", options.revision_gap,
-             "Start N revisions above the newest one in the destination (default: 1000000000)");
+             "Start at least N revisions above the newest one in the destination (default: "
+             "1000000000). A smaller N is exact, and can reuse revisions");
+  restore.add_flag("--allow-revoked", options.restore.allows_revoked,
+                   "Restore the access rules of the moment, even if they were revoked later or are "
+                   "incomplete");
   add_restore_target(restore, options)->excludes("--if-new");
   restore.get_option("--set-aside")->excludes("--if-new");
-  add_restore_of_all(restore, options)->excludes("--revision");
+  add_restore_options(restore, options);
 
-  CLI::App& exporter = add("export", with_backups<export_moment>,
+  CLI::App& exporter = add("export", offline<with_backups<export_backups>>,
                            "Print the keys at a moment, in the format that import reads");
   add_moment(exporter, options);
-  CLI::App& deletions = add("deletions", with_backups<list_deletions>,
+  CLI::App& deletions = add("deletions", offline<with_backups<list_deletions>>,
                             "Show the 20 newest revisions that deleted keys");
   for (CLI::App* command : {&exporter, &deletions})
     command->add_option("--prefix", options.prefix, "Only keys with this prefix")

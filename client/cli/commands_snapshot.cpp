@@ -1,5 +1,4 @@
 // snapshot status, restore, convert.
-#include <algorithm>
 #include <filesystem>
 #include <optional>
 
@@ -101,11 +100,19 @@ Result<uint64_t> place_snapshot(const Options& options, SnapshotInput* source,
                                 SnapshotFileReader* reader, Io& io) {
   Progress progress(io, "snapshot restore");
   // Verify the whole file before copying it, so that an invalid file changes nothing.
-  SnapshotFileReader first;
+  SnapshotFileReader first([&plan](std::span<const wire::SnapshotPair> pairs) {
+    for (const wire::SnapshotPair& pair : pairs) {
+      if (Status s = plan.take_quota(pair); !s.ok()) return s;
+    }
+    return Status();
+  });
   if (Status s = source->read(key, &progress, &first); !s.ok()) return s;
   if (Status s = first.check_feature_level(); !s.ok())
     return invalid(options.file + ": " + s.message());
-  const Result<uint64_t> revision = new_revision(options, first.header()->revision);
+  if (options.all_keyspaces && source->manifest().empty() && first.has_catalog())
+    return source->named(invalid("it has only one keyspace of its cluster: omit --all-keyspaces"));
+  const Result<uint64_t> revision =
+      new_revision(options, first.header()->revision, first.header()->created_ms);
   if (Status s = revision ? tools::make_folders(dir) : revision.status(); !s.ok()) return s;
   plan.fingerprint = first.fingerprint();
   plan.revision = *revision;
@@ -120,18 +127,10 @@ Result<uint64_t> place_snapshot(const Options& options, SnapshotInput* source,
 
 Status restore_whole_snapshot(const Options& options, SnapshotInput* source,
                               const seal::KeyPtr& key, Io& io) {
-  // A damaged file must not destroy the earlier restore that --force replaces.
-  for (const backup::ManifestEntry& keyspace : source->manifest()) {
-    if (!options.force || std::ranges::count(options.restore.skipped_keyspaces, keyspace.name) != 0)
-      continue;
-    SnapshotFileReader reader;
-    Progress progress(io, "snapshot restore");
-    const Status status = read_keyspace_part(source, keyspace.name, key, &progress, &reader);
-    if (!status.ok()) return not_restored(keyspace.name, status);
-  }
   const auto place = [&](const backup::ManifestEntry& keyspace, const fs::path& dir,
                          RestorePlan plan, KeyspaceReport* report) -> Status {
     if (Status s = source->select(keyspace.name); !s.ok()) return s;
+    plan.settings = keyspace.settings;
     SnapshotFileReader reader;
     const auto revision = place_snapshot(options, source, key, dir, std::move(plan), &reader, io);
     if (!revision) return revision.status();
@@ -140,25 +139,28 @@ Status restore_whole_snapshot(const Options& options, SnapshotInput* source,
     report->add(keyspace.name, document, summary_of(reader) + '\n');
     return Status();
   };
-  return restore_all_keyspaces(options, source->manifest(), io, place);
+  const RestorePlan common{.allows_plaintext = options.allows_plaintext};
+  return restore_all_keyspaces(options, source->manifest(), common, io, place);
 }
 
 Status run_snapshot_restore(const Options& options, Io& io) {
   const fs::path dir = options.data_dir;
   const std::string path = (dir / wire::kRestoreFileName).string();
-  if (Status s = check_data_dir(options, /*has_keyspaces=*/true); !s.ok()) return s;
+  if (Status s = check_data_dir(options); !s.ok()) return s;
   const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return key.status();
   Result<SnapshotInput> source = SnapshotInput::open(options, *key, io, /*is_read_twice=*/true);
   if (!source) return source.status();
   if (source->needs_selection() && options.as_keyspace.empty())
     return restore_whole_snapshot(options, &*source, *key, io);
-  if (options.all_keyspaces) return source->named(invalid("it was saved without --all-keyspaces"));
-  if (Status s = check_data_dir(options, /*has_keyspaces=*/false); !s.ok()) return s;
+  if (!options.restore.skipped_keyspaces.empty())
+    return invalid("only one keyspace is restored: omit --skip-keyspace");
   if (source->is_etcd()) return restore_etcd_file(options, *source, *key, io);
   SnapshotFileReader reader;
   RestoreTarget target(options);
-  const auto revision = place_snapshot(options, &*source, *key, target.path(), {}, &reader, io);
+  const RestorePlan plan{.settings = source->settings(),
+                         .allows_plaintext = options.allows_plaintext};
+  const auto revision = place_snapshot(options, &*source, *key, target.path(), plan, &reader, io);
   if (!revision) return revision.status();
   if (Status s = target.commit(io); !s.ok()) return s;
   if (options.format == Format::kJson) {
@@ -168,9 +170,7 @@ Status run_snapshot_restore(const Options& options, Io& io) {
     print_json(document, io.out);
   } else {
     io.out << "OK " << summary_of(reader, io.out_is_terminal) << " in " << escape(path) << '\n'
-           << next_step(options, *revision, kStartAfterRestore)
-           << "Then take a new backup: restoring this one again needs a larger --revision-gap.\n";
-    if (*key) io.out << "The copy is encrypted: set encryption.restore_key to its key.\n";
+           << next_step(options, *revision, kStartAfterRestore) << key_advice(options);
   }
   return Status();
 }
@@ -240,15 +240,15 @@ void add_snapshot_commands(CLI::App& app, Options& options) {
   restore.add_flag("--force", options.force, "Overwrite the snapshot left by an earlier restore");
   CLI::Option* gap =
       add_number(restore, "--revision-gap", options.revision_gap,
-                 "Advance the revision by N, to avoid reusing revisions that the old cluster "
-                 "created after the snapshot (default: 1000000000; for a file of etcd: 0)");
+                 "Start at least N revisions above the snapshot (default: 1000000000). A "
+                 "smaller N is exact, and can reuse revisions");
   restore
       .add_flag("--keep-revisions", options.keep_revisions,
                 "Continue from the snapshot's revision. Use only for a planned migration with no "
                 "writes after the snapshot")
       ->excludes(gap);
   add_restore_target(restore, options);
-  add_restore_of_all(restore, options);
+  add_restore_options(restore, options);
   CLI::App& convert = add_command(snapshot, options, "convert", offline<run_snapshot_convert>,
                                   "Convert a snapshot file for etcdutl snapshot restore (offline)");
   add_source(convert);

@@ -38,10 +38,12 @@ class ExportWriter {
  public:
   explicit ExportWriter(std::ostream& out) : out_(out) {}
 
-  // Returns false if the stream has failed.
-  bool add(const client::Item& item) {
+  // Returns false if the stream has failed.  `import` writes the key to `keyspace`, if it is given.
+  bool add(const client::Item& item, const std::string& keyspace = "") {
     print_held(keys_ == 1 ? kExportStartMark : "");
-    held_ = escape_json(item_document(item, /*with_value=*/true).dump());
+    Json document = item_document(item, /*with_value=*/true);
+    if (!keyspace.empty()) document["keyspace"] = keyspace;
+    held_ = escape_json(document.dump());
     ++keys_;
     return out_.good();
   }

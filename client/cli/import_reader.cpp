@@ -138,6 +138,10 @@ class ImportReader::Parser final : public nlohmann::json_sax<Json> {
       return in_entry_ ? unknown() : outside();
     }
     if (!in_entry_) return outside();
+    if (field_ == "keyspace") {
+      entry_.keyspace = std::move(text);
+      return true;
+    }
     if (field_ == "Session") {
       if (!text.empty()) entry_.lease = 1;  // Consul's ids are not numbers
       return true;

@@ -16,6 +16,7 @@ struct ImportEntry {
   std::chrono::milliseconds ttl{0};  // 0: none
   uint64_t lease = 0;                // lease in the source cluster; 0: none
   uint64_t flags = 0;                // Consul only
+  std::string keyspace = {};         // from `backup export`; empty: unknown
 };
 
 // Delivers the entries of `in` in order, holding only one in memory.  The format is detected from

@@ -80,6 +80,7 @@ struct RestoreOptions {
   std::optional<uint64_t> revision, until_ms;  // neither: the newest state
   std::vector<std::string> skipped_keyspaces;
   bool if_new = false;
+  bool allows_outdated = false, allows_revoked = false;
   bool sets_aside = false;     // also of snapshot restore
   bool starts_server = false;  // verify --restore
   uint64_t at_least = 0, since_ms = 0;

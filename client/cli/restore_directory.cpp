@@ -9,8 +9,10 @@
 
 #include "auth_request.hpp"
 #include "base/crc32c.hpp"
+#include "common/process.hpp"
 #include "display.hpp"
 #include "json_out.hpp"
+#include "kv/records/namespace_records.hpp"
 #include "progress.hpp"
 #include "restore/keys.hpp"
 #include "seal/sealed_file.hpp"
@@ -18,12 +20,17 @@
 #include "wire/cluster_restore.hpp"
 #include "wire/disk_file.hpp"
 #include "wire/etcd_guard.hpp"
+#include "wire/old_data.hpp"
 #include "wire/replay_file.hpp"
 
 namespace kvstore::cli {
 namespace {
 
 constexpr size_t kReplayBufferBytes = 256 << 10;
+// The clock that restored revisions follow.  It began with the year 2026.
+constexpr uint64_t kRevisionsPerMs = 100;
+constexpr uint64_t kRevisionEpochMs = 1'767'225'600'000;
+constexpr uint64_t kRevisionDayMs = 86'400'000;
 
 // Writes wire::kRestoreChangesName.  Lifecycle: open(), add() each change, commit().
 class ReplayOutput {
@@ -101,17 +108,23 @@ Status place_chain(restore::MomentReader* reader, const seal::KeyPtr& key,
       },
       [&](const wire::SnapshotPair& pair) {
         if (pair.table == kv::kTableUser && changed.is_unchanged(pair.key)) count++;
-        return Status();
+        return plan.take_quota(pair);
       });
   if (!copied) return copied.status();
   if (!changed.end()) *keys = count;
 
   bool has_events = false;
-  const Status rules = reader->read_rules([&](const kv::SystemEvent& event) {
+  const auto add_event = [&](const kv::SystemEvent& event) {
     if (plan.drops_users && event.concerns(kv::auth::kPrefix)) return Status();
     has_events = true;
     return changes.add(event);
-  });
+  };
+  Status rules = reader->read_rules(add_event);
+  if (rules.ok() && !plan.allows_revoked) rules = reader->read_revocations(add_event);
+  if (rules.code() == Code::kConflict) {
+    return {rules.code(),
+            rules.message() + ": a restore needs --allow-revoked, and may revive revoked access"};
+  }
   if (!rules.ok()) return rules;
 
   plan.fingerprint = *copied;
@@ -128,7 +141,7 @@ Status place_chain(restore::MomentReader* reader, const seal::KeyPtr& key,
 
 // Reads a file of the node in which `dir` stages a keyspace.  The result is empty if that fails.
 Json read_node_file(const std::filesystem::path& dir, const char* name) {
-  return read_json_object(dir / "../.." / name);
+  return read_json_object(dir.parent_path().parent_path() / name);
 }
 
 Status write_small_file(const std::filesystem::path& dir, const char* name, Bytes text) {
@@ -159,8 +172,14 @@ bool is_data_dir_used(const std::filesystem::path& dir) {
   return exists(dir / "node.json", ignored) || exists(dir / wire::kRestoreFileName, ignored);
 }
 
-Status check_data_dir(const Options& options, bool has_keyspaces) {
+Status check_data_dir(const Options& options) {
   const std::filesystem::path dir = options.data_dir;
+  if (!options.as_keyspace.empty() && !options.key_file.empty() && !options.from_etcd &&
+      !options.allows_plaintext && read_node_file(dir, "node.json")["sealed"] != true) {
+    return invalid(
+        "the backup is encrypted, but this node stores its data as plaintext: use a cluster with "
+        "encryption.key, or pass --allow-plaintext");
+  }
   std::error_code error;
   if (!exists(dir, error) && !error) return Status();
   if (options.restore.sets_aside) return check_can_empty(dir);
@@ -176,11 +195,10 @@ Status check_data_dir(const Options& options, bool has_keyspaces) {
       return invalid(it->path().string() +
                      " already exists and is ready to be restored; use --force to replace it");
     }
-    if (is_in_empty_data_dir(name) || wire::is_restore_file(name)) continue;
-    // Without a plan, the folder is not from this command, which would delete it.
-    if (has_keyspaces && name == wire::kKeyspaceRestoresName &&
-        exists(dir / wire::kRestorePlanName, error))
+    if (is_in_empty_data_dir(name) || wire::is_restore_file(name) || name == wire::kNewDataName)
       continue;
+    // Otherwise the folder is not from this command, which would delete it.
+    if (name == wire::kKeyspaceRestoresName && has_earlier_restore(dir)) continue;
     const std::string guard = wire::kEtcdGuardName;
     if ((name == guard || name == guard + ".tmp") && it->is_regular_file(error)) continue;
     return invalid(dir.string() + " is not empty (" + escape(name) +
@@ -189,13 +207,23 @@ Status check_data_dir(const Options& options, bool has_keyspaces) {
   return error ? Status(Code::kIo, dir.string() + ": " + error.message()) : Status();
 }
 
-Result<uint64_t> new_revision(const Options& options, uint64_t newest) {
+Result<uint64_t> new_revision(const Options& options, uint64_t newest,
+                              std::optional<uint64_t> taken_ms) {
   if (options.keep_revisions) return newest;
   const uint64_t gap = options.revision_gap.value_or(wire::kRevisionGap);
-  if (newest < wire::kRestoredRevisionMax && gap <= wire::kRestoredRevisionMax - newest)
-    return newest + gap;
-  return invalid("--revision-gap " + std::to_string(gap) + " would exceed the maximum revision " +
-                 std::to_string(wire::kRestoredRevisionMax) + ": use a smaller gap");
+  if (newest >= wire::kRestoredRevisionMax || gap > wire::kRestoredRevisionMax - newest) {
+    return invalid("--revision-gap " + std::to_string(gap) + " would exceed the maximum revision " +
+                   std::to_string(wire::kRestoredRevisionMax) + ": use a smaller gap");
+  }
+  const uint64_t lowest = newest + gap, now_ms = tools::unix_time_ms();
+  if (gap < wire::kRevisionGap) return lowest;
+  // A source that is ahead of the clock, as after a restore, advances with its own age instead.
+  const uint64_t age_ms =
+      taken_ms && *taken_ms <= now_ms ? now_ms - *taken_ms : now_ms % kRevisionDayMs;
+  const uint64_t wanted = std::max((now_ms - std::min(now_ms, kRevisionEpochMs)) * kRevisionsPerMs,
+                                   lowest + age_ms * kRevisionsPerMs);
+  // Half of the room remains for later restores, whatever the clock says.
+  return lowest + (wanted - lowest) % ((wire::kRestoredRevisionMax - lowest) / 2 + 1);
 }
 
 std::string next_step(const Options& options, uint64_t revision, const std::string& for_cluster) {
@@ -206,14 +234,24 @@ std::string next_step(const Options& options, uint64_t revision, const std::stri
                                 (node.contains("node_id") ? field_text(node, "node_id") : "NODE") +
                                 '\n';
   return "The new keyspace" + starts +
-         (options.key_file.empty()
-              ? ""
-              : "The node must have been started with encryption.restore_key.\n") +
          "If it exists, but has lost all replicas, run: kvstore-client keyspace recover " +
-         arguments +
-         "A backup has no settings, so add --replicas and any quotas to the next command.\n"
-         "To create it, run: kvstore-client keyspace create " +
-         arguments;
+         arguments + "To create it, run: kvstore-client keyspace create " + arguments;
+}
+
+std::string key_advice(const Options& options) {
+  if (options.key_file.empty()) return "";
+  return std::string("The files are encrypted: start the node with encryption.restore_key") +
+         (options.allows_plaintext ? ".\n" : ", and all nodes with encryption.key.\n");
+}
+
+Status RestorePlan::take_quota(const wire::SnapshotPair& pair) {
+  if (!settings.empty() || pair.table != kv::kTableSystem || pair.key != kv::kStoreUsageKey)
+    return Status();
+  const Result<kv::StoreUsage> usage = kv::decode_store_usage(pair.value);
+  if (!usage) return usage.status();
+  const kv::Namespace& quota = usage->space;
+  settings = Json{{"keys_max", quota.keys_max}, {"bytes_max", quota.bytes_max}}.dump();
+  return Status();
 }
 
 Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan) {
@@ -222,6 +260,8 @@ Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan) {
                 {"revision", plan.revision}};
   if (plan.drops_users) document["drop_users"] = true;
   if (plan.if_new) document["if_new"] = true;
+  if (plan.allows_plaintext) document["allow_plaintext"] = true;
+  if (!plan.settings.empty()) document["settings"] = Json::parse(plan.settings);
   if (plan.is_chosen) document["chosen"] = true;
   if (plan.is_of_etcd_member) document["etcd_member"] = true;
   if (plan.moment_revision != 0)
@@ -254,6 +294,9 @@ Result<std::optional<uint64_t>> place_moment(restore::MomentReader* reader, cons
     return made.ok() ? place_chain(reader, key, dir, plan, &progress, &keys) : made;
   });
   if (!placed.ok()) return placed;
+  progress.finish();
+  if (reader->has_revocations())
+    io.err << "Access that was revoked after this moment stays revoked: see --allow-revoked.\n";
   return keys;
 }
 
@@ -279,7 +322,8 @@ Status place_etcd_state(etcd::State* state, const seal::KeyPtr& key,
   status = write_plan(dir, {.fingerprint = *fingerprint,
                             .revision = revision,
                             .moment_revision = moment,
-                            .is_of_etcd_member = !state->file().is_snapshot()});
+                            .is_of_etcd_member = !state->file().is_snapshot(),
+                            .allows_plaintext = true});  // as etcd has stored it
   return status.ok() ? file.commit(/*replace=*/true) : status;
 }
 

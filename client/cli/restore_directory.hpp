@@ -21,10 +21,17 @@ tools::DurableOutput restore_output(const std::filesystem::path& dir, const char
 // Returns true if the directory belongs to a node, or holds a complete restore.
 bool is_data_dir_used(const std::filesystem::path& dir);
 // Checks that --data-dir can be restored into.  Ignores files left by an interrupted restore.
-Status check_data_dir(const Options& options, bool has_keyspaces);
+// A node without encryption may not get an encrypted backup as a keyspace, unless that is allowed.
+Status check_data_dir(const Options& options);
 
-// Returns the first revision of the new cluster.  `newest` is the newest revision of the old one.
-Result<uint64_t> new_revision(const Options& options, uint64_t newest);
+// Returns the first revision of a new cluster.  `newest` is the newest revision of the old one, and
+// `taken_ms` a time that is the same in each restore of this source.
+//
+// The result is at least --revision-gap above `newest`, and advances with the clock faster than a
+// cluster writes.  A later restore therefore starts above all revisions of an earlier one.  It is
+// at most wire::kRestoredRevisionMax.  --keep-revisions and a gap below the default are exact.
+Result<uint64_t> new_revision(const Options& options, uint64_t newest,
+                              std::optional<uint64_t> taken_ms = {});
 
 inline constexpr char kStartAfterRestore[] =
     "Start kvstore-server with --bootstrap on this data directory to create the new cluster. "
@@ -33,6 +40,8 @@ inline constexpr char kStartAfterRestore[] =
 // Returns two lines: the first revision, and how to go on.  `for_cluster` is the latter for a new
 // cluster.
 std::string next_step(const Options& options, uint64_t revision, const std::string& for_cluster);
+// Returns a line with the settings that the server needs for encrypted files, or "".
+std::string key_advice(const Options& options);
 
 struct RestorePlan {
   uint32_t fingerprint = 0;  // of the snapshot file
@@ -50,6 +59,12 @@ struct RestorePlan {
   bool is_chosen = false;  // the operator named the moment, so a newer one must not replace it
   bool is_of_etcd_member = false;  // another member's database may be newer
   std::string keyspaces = {};      // JSON, see wire/cluster_restore.hpp; empty: one keyspace
+  std::string settings = {};       // likewise, for keyspace.create; empty: unknown
+  bool allows_plaintext = false;   // a node without encryption may restore encrypted files
+  bool allows_revoked = false;     // the access rules are those of the moment, as far as known
+
+  // Call it for each pair of the snapshot.  Without a manifest, its quota is the only setting.
+  Status take_quota(const wire::SnapshotPair& pair);
 };
 
 // Call it after writing the changes, and before writing the snapshot file.  If the plan has no

@@ -13,6 +13,7 @@
 #include "display.hpp"
 #include "json_out.hpp"
 #include "prune_old_data.hpp"
+#include "wire/etcd_guard.hpp"
 #include "wire/old_data.hpp"
 #include "wire/snapshot_file.hpp"
 
@@ -100,6 +101,25 @@ Result<std::string> set_aside(const fs::path& dir, std::vector<std::string> name
   return (dir / name).string();
 }
 
+// The snapshot file goes first, because it marks a restore as complete.
+Status remove_earlier_restore(const fs::path& dir, std::vector<std::string> names) {
+  std::erase_if(names, [](const std::string& name) {
+    return !wire::is_restore_file(name) && name != wire::kKeyspaceRestoresName &&
+           !name.starts_with(wire::kEtcdGuardName);
+  });
+  names.insert(names.begin(), wire::kRestoreFileName);
+  for (const std::string& name : names) {
+    std::error_code error;
+    if (name == wire::kKeyspaceRestoresName) {
+      fs::remove_all(dir / name, error);
+    } else {
+      fs::remove(dir / name, error);
+    }
+    if (error) return {Code::kIo, (dir / name).string() + ": " + error.message()};
+  }
+  return tools::sync_folder(dir);
+}
+
 Status run_set_aside(const Options& options, Io& io) {
   const Result<LockedContent> content = lock_content(options.data_dir);
   if (!content) return content.status();
@@ -140,10 +160,17 @@ Status check_can_empty(const fs::path& dir) {
   return lock_content(dir).status();
 }
 
+bool has_earlier_restore(const fs::path& dir) {
+  const auto names = {wire::kRestoreFileName, wire::kRestorePlanName, wire::kNewDataName};
+  return std::ranges::any_of(names, [&](const char* name) { return has_entry(dir, name); });
+}
+
 RestoreTarget::RestoreTarget(const Options& options)
-    : data_dir_(options.data_dir), path_(data_dir_) {
+    : data_dir_(options.data_dir), sets_aside_(options.restore.sets_aside), path_(data_dir_) {
   std::error_code ignored;
-  if (!options.restore.sets_aside || !fs::exists(data_dir_, ignored)) return;
+  // The files of a single keyspace get their names only after they are checked.
+  if (!options.as_keyspace.empty()) return;
+  if (sets_aside_ ? !fs::exists(data_dir_, ignored) : !has_earlier_restore(data_dir_)) return;
   path_ /= wire::kNewDataName;
   is_temporary_ = true;
   lock_ = tools::Descriptor(::open(data_dir_.c_str(), O_RDONLY | O_CLOEXEC));
@@ -169,9 +196,13 @@ Status RestoreTarget::commit(Io& io) {
   if (!content) return content.status();
   is_temporary_ = false;  // after an error, the folder keeps the server from starting empty
   std::erase(content->names, wire::kNewDataName);
-  const Result<std::string> folder = set_aside(data_dir_, content->names);
-  if (!folder) return folder.status();
-  if (!folder->empty()) io.err << "The old files are in " << escape(*folder) << ".\n";
+  if (sets_aside_) {
+    const Result<std::string> folder = set_aside(data_dir_, content->names);
+    if (!folder) return folder.status();
+    if (!folder->empty()) io.err << "The old files are in " << escape(*folder) << ".\n";
+  } else if (Status s = remove_earlier_restore(data_dir_, content->names); !s.ok()) {
+    return s;
+  }
   // The snapshot file comes last, because it marks a restore as complete.
   std::erase(*restored, wire::kRestoreFileName);
   if (Status s = move_entries(*restored, path_, data_dir_); !s.ok()) return s;

@@ -23,8 +23,11 @@ Status lock_data_dir(const std::filesystem::path& dir, std::vector<tools::Descri
 // Checks that `dir` is empty or belongs to a stopped kvstore or etcd, and that its files can move.
 Status check_can_empty(const std::filesystem::path& dir);
 
-// The place for the files of a restore.  With --set-aside, it is a temporary folder, so that an
-// invalid backup leaves the data directory as it was.  Otherwise it is the data directory.
+// Returns true if a restore command has left files in `dir`, whether it has finished or not.
+bool has_earlier_restore(const std::filesystem::path& dir);
+
+// The place for the files of a restore.  If they replace anything, it is a temporary folder, so
+// that an invalid backup leaves the data directory as it was.  Otherwise it is the data directory.
 class RestoreTarget {
  public:
   explicit RestoreTarget(const Options& options);
@@ -38,6 +41,7 @@ class RestoreTarget {
 
  private:
   const std::filesystem::path data_dir_;
+  const bool sets_aside_;
   std::filesystem::path path_;
   tools::Descriptor lock_;  // keeps other commands out of the temporary folder
   bool is_temporary_ = false;

@@ -109,6 +109,7 @@ Status SnapshotInput::select(const std::string& keyspace) {
   part_offset_ = kClusterSnapshotMagic.size();
   for (const backup::ManifestEntry& entry : manifest_) {
     if (entry.name == keyspace) {
+      if (entry.bytes == 0) return named(invalid("'" + keyspace + "' was not saved in this file"));
       part_ = entry;
       return Status();
     }
@@ -202,7 +203,11 @@ Status SnapshotInput::unpack(Bytes format) {
 Status SnapshotInput::read(const seal::KeyPtr& key, Progress* progress,
                            wire::SnapshotFileReader* reader,
                            const std::function<Status(Bytes)>& sink) {
-  if (needs_selection()) return named(invalid("it has all keyspaces: name one with --keyspace"));
+  if (needs_selection()) {
+    if (manifest_.size() != 1)
+      return named(invalid("it has all keyspaces: name one with --keyspace"));
+    if (Status s = select("default"); !s.ok()) return s;
+  }
   progress->set_total(part_ ? part_->bytes : bytes_, "bytes");
   seal::FileReader decrypter(key, "--key-file");
   const auto feed = [&](Bytes plaintext) { return reader->feed(plaintext); };

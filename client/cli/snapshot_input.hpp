@@ -35,8 +35,10 @@ class SnapshotInput {
   // True for a snapshot of all keyspaces, until one is selected.
   bool needs_selection() const { return head_.starts_with(kClusterSnapshotMagic) && !part_; }
   const backup::Manifest& manifest() const { return manifest_; }
-  // Makes read() deliver this keyspace.
+  // Makes read() deliver this keyspace.  Fails if the file lacks it.
   Status select(const std::string& keyspace);
+  // Returns those of the selected keyspace, or "" if the file has none.
+  std::string settings() const { return part_ ? part_->settings : ""; }
 
   bool is_etcd() const { return etcd::Bolt::has_magic(head_); }
   // Requires is_etcd().

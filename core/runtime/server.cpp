@@ -133,6 +133,10 @@ Status Server::Impl::load_identity() {
   const IdentityFile* known = fresh ? nullptr : &**found;
   if (Status s = keys.open(options.data_dir, known, options.master_keys); !s.ok()) return s;
   options.auth.stores_plaintext = keys.keyring() == nullptr;
+  if (options.auth.stores_plaintext && (fresh || !known->restored_file)) {
+    if (Status s = check_may_decrypt(options.data_dir, options.master_keys.restore_key); !s.ok())
+      return s;
+  }
   if (!options.cluster.initial_members.empty() && awaits_restore_voters(options.data_dir)) {
     restart_options = options;
     if (Status s = defer_restore(&options); !s.ok()) return s;

@@ -2,6 +2,9 @@
 //
 // The plan of `default` then has "keyspaces": for each other keyspace, the arguments of the verb
 // keyspace.create, without the nodes.  Their files are below kKeyspaceRestoresName.
+//
+// The plan of a single keyspace has such arguments as "settings".  A node without encryption
+// restores encrypted files only if their plan has "allow_plaintext".
 #pragma once
 
 #include <cstddef>

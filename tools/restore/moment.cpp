@@ -13,6 +13,9 @@ namespace {
 
 // The number of skipped files that an error names.
 constexpr size_t kSkippedNamedMax = 3;
+// When the cluster is lost, the agent can no longer ask for the rules of the file that it has just
+// closed, and of the open one.  Such changes are lost like all that follow the backup.
+constexpr size_t kUnconfirmedFilesMax = 2;
 
 Status check_base(const wire::SnapshotFileReader& reader, const backup::Catalog& catalog,
                   const backup::BaseFile& base) {
@@ -30,6 +33,13 @@ Status check_base(const wire::SnapshotFileReader& reader, const backup::Catalog&
 uint64_t newest_revision(const backup::Catalog& catalog) {
   uint64_t newest = catalog.bases.empty() ? 0 : catalog.bases.back().revision;
   for (const backup::ChangeFile& file : catalog.changes) newest = std::max(newest, file.last);
+  return newest;
+}
+
+uint64_t newest_time_ms(const backup::Catalog& catalog) {
+  uint64_t newest = 0;
+  for (const backup::BaseFile& base : catalog.bases) newest = std::max(newest, base.time_ms);
+  for (const backup::ChangeFile& file : catalog.changes) newest = std::max(newest, file.time_ms);
   return newest;
 }
 
@@ -149,12 +159,12 @@ Status MomentReader::read_changes(backup::ChangeSink sink) {
 
 Result<uint32_t> MomentReader::read_base(tools::ByteSink stored, PairSink pairs) {
   Status delivered;
-  base_events_ = {};
+  base_rules_ = {{}, {}, chain_.base};
   Result<uint32_t> read = restore::read_base(
       destination_, catalog_, chain_.base, key_,
       [&](Bytes piece) { return delivered = stored(piece); },
       [&](const wire::SnapshotPair& pair) {
-        base_events_.add(pair);
+        if (Status s = base_rules_.add(pair); !s.ok()) return s;
         return delivered = pairs(pair);
       });
   if (!delivered.ok()) return delivered;
@@ -166,13 +176,18 @@ Result<uint32_t> MomentReader::read_base(tools::ByteSink stored, PairSink pairs)
 }
 
 Status MomentReader::read_rules(EventSink sink) {
-  std::optional<uint64_t> offset = base_events_.end();
+  std::optional<uint64_t> offset = base_rules_.events.end();
+  access_ = base_rules_.access;
   rules_time_ms_ = chain_.base.time_ms;
   has_all_rules_ = true;
+  has_rules_gap_ = false;
+  size_t unconfirmed_files = 0;
   for (const auto& [file, bounds, events_end] : file_rules_) {
     // If a file lacks events, a later one may still have them.
     const bool continues = offset && bounds.begin <= *offset;
     has_all_rules_ = continues && bounds.revision >= file.last;
+    unconfirmed_files = has_all_rules_ ? 0 : unconfirmed_files + 1;
+    has_rules_gap_ = !continues;
     if (!continues) continue;
     backup::RuleChanges rules;
     const auto skip = [](const backup::Change&) { return Status(); };
@@ -184,6 +199,7 @@ Status MomentReader::read_rules(EventSink sink) {
         has_all_rules_ = true;
         return Status();
       }
+      if (Status s = access_.apply(event); !s.ok()) return s;
       if (Status s = sink(event); !s.ok()) return s;
       rules_time_ms_ = std::max(rules_time_ms_, event.time_ms);
       time_ms_ = std::max(time_ms_, event.time_ms);
@@ -191,7 +207,79 @@ Status MomentReader::read_rules(EventSink sink) {
     offset = std::max(*offset, bounds.end);
   }
   // After the last file, a later base proves only that the keys did not change.
-  if (lacks_last_rules_ || moment_.time_ms > chain_.last_time_ms()) has_all_rules_ = false;
+  if (lacks_last_rules_ || moment_.time_ms > chain_.last_time_ms()) has_rules_gap_ = true;
+  if (unconfirmed_files > (last_revision_ == newest_revision(catalog_) ? kUnconfirmedFilesMax : 0))
+    has_rules_gap_ = true;
+  if (has_rules_gap_) has_all_rules_ = false;
+  return Status();
+}
+
+Status MomentReader::KnownRules::add(const wire::SnapshotPair& pair) {
+  events.add(pair);
+  return pair.table == kv::kTableSystem ? access.set(pair.key, pair.value) : Status();
+}
+
+Result<MomentReader::KnownRules> MomentReader::read_newest_base() {
+  for (auto base = catalog_.bases.rbegin(); base->name() != chain_.base.name(); ++base) {
+    KnownRules rules{{}, {}, *base};
+    const auto skip = [](Bytes) { return Status(); };
+    const auto take = [&](const wire::SnapshotPair& pair) { return rules.add(pair); };
+    const Status read =
+        restore::read_base(destination_, catalog_, *base, key_, skip, take).status();
+    if (read.ok()) return rules;
+    if (read.code() == Code::kIo) return read;
+  }
+  return base_rules_;
+}
+
+// An event has whole records, so it is also of use after a missing one.
+Result<MomentReader::KnownRules> MomentReader::read_newest_rules() {
+  Result<KnownRules> known = read_newest_base();
+  if (!known) return known;
+  std::optional<uint64_t> offset = known->events.end();
+  uint64_t reached_ms = known->base.time_ms;
+  for (const backup::ChangeFile& file : catalog_.changes) {
+    backup::RuleChanges rules;
+    const auto skip = [](const backup::Change&) { return Status(); };
+    const bool is_needed = offset && file.extends(known->base.revision);
+    const Status read = is_needed
+                            ? backup::read_changes(destination_, catalog_, file, key_, skip, &rules)
+                            : Status();
+    if (read.code() == Code::kIo) return read;
+    if (!read.ok()) continue;
+    reached_ms = std::max(reached_ms, file.time_ms);
+    if (!is_needed) continue;
+    if (rules.begin > *offset) known->is_complete = false;
+    for (const kv::SystemEvent& event : rules.events) {
+      if (Status s = event.end > *offset ? known->access.apply(event) : Status(); !s.ok()) return s;
+    }
+    offset = std::max(*offset, rules.end);
+  }
+  if (reached_ms < end_ms_) known->is_complete = false;
+  return known;
+}
+
+Status MomentReader::read_revocations(EventSink sink) {
+  const auto lacks = [](const std::string& after) {
+    return Status(
+        Code::kConflict,
+        "the backup lacks changes of users, roles, service keys or quotas after " + after);
+  };
+  // Below feature level 11, only the bases have rules.
+  const bool is_doubtful = has_rules_gap_ && base_rules_.events.end().has_value();
+  if (is_newest_) return is_doubtful ? lacks(backup::time_text(rules_time_ms_)) : Status();
+  const Result<KnownRules> newest = read_newest_rules();
+  if (!newest) return newest.status();
+  // A later base with the same rules proves that no change is missing.
+  const bool has_later_base = newest->base.name() != chain_.base.name();
+  if (has_rules_gap_ && (has_later_base ? newest->access != access_ : is_doubtful))
+    return lacks(backup::time_text(rules_time_ms_));
+  if (!newest->is_complete && newest->access.settings.revision != 0) return lacks("this moment");
+  for (kv::SystemEvent& event : revocations(access_, newest->access)) {
+    event.revision = revision_;
+    has_revocations_ = true;
+    if (Status s = sink(event); !s.ok()) return s;
+  }
   return Status();
 }
 

@@ -8,12 +8,15 @@
 #include <vector>
 
 #include "backup/store.hpp"
+#include "restore/access_rules.hpp"
 #include "wire/snapshot_file.hpp"
 
 namespace kvstore::restore {
 
 // The highest revision that any file of the catalog covers.
 uint64_t newest_revision(const backup::Catalog& catalog);
+// The latest time of its bases and change files, or 0.
+uint64_t newest_time_ms(const backup::Catalog& catalog);
 
 // Set at most one field.  With neither, the moment is newest_revision(), with all changes of the
 // rules that follow it.
@@ -52,6 +55,9 @@ class MomentReader {
   // Call it after both.  Delivers the changes of access rules and namespaces between the base and
   // the moment, but none after one that may be missing.
   Status read_rules(EventSink sink);
+  // Call it last.  Delivers the events that take away the access which was revoked after the
+  // moment.  CONFLICT if the backup lacks changes of the rules, before the moment or after it.
+  Status read_revocations(EventSink sink);
 
   const backup::Chain& chain() const { return chain_; }
   // The errors of the files that were skipped.
@@ -64,6 +70,8 @@ class MomentReader {
   // latest at which the cluster is known to have had the resulting rules.
   bool has_all_rules() const { return has_all_rules_; }
   uint64_t rules_time_ms() const { return has_all_rules_ ? time_ms_ : rules_time_ms_; }
+  // True if read_revocations() has delivered any.
+  bool has_revocations() const { return has_revocations_; }
 
  private:
   // The rules of a file that read_changes() has read.  To bound the memory, its events are read
@@ -74,6 +82,18 @@ class MomentReader {
     uint64_t events_end = 0;     // of its last event; 0: it has none
   };
 
+  // The access rules after a base, and perhaps after some of the files that follow it.
+  struct KnownRules {
+    Status add(const wire::SnapshotPair& pair);
+
+    AccessRules access;
+    backup::BaseEvents events;
+    backup::BaseFile base;
+    bool is_complete = true;
+  };
+
+  Result<KnownRules> read_newest_base();
+  Result<KnownRules> read_newest_rules();
   bool is_after_moment(const backup::Change& change) const;
   bool is_after_moment(const kv::SystemEvent& event) const;
   // Skips the file in later attempts if it is unusable.
@@ -82,6 +102,7 @@ class MomentReader {
 
   backup::Destination& destination_;
   backup::Catalog catalog_;  // without the skipped files
+  const uint64_t end_ms_ = newest_time_ms(catalog_);
   const seal::KeyPtr key_;
   Moment moment_;
   const bool is_newest_ = !moment_.time_ms && !moment_.revision;
@@ -90,9 +111,11 @@ class MomentReader {
   uint64_t revision_ = 0, time_ms_ = 0, changes_ = 0;
   uint64_t last_revision_ = 0;  // like revision_, but includes revisions without recorded changes
   std::vector<FileRules> file_rules_;
-  backup::BaseEvents base_events_;
+  KnownRules base_rules_;
+  AccessRules access_;             // at the moment
   bool lacks_last_rules_ = false;  // a skipped file had rules that no later revision follows
-  bool has_all_rules_ = false;
+  bool has_all_rules_ = false, has_revocations_ = false;
+  bool has_rules_gap_ = false;  // more is missing than the loss of the cluster explains
   uint64_t rules_time_ms_ = 0;
 };
 

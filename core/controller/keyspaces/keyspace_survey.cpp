@@ -84,7 +84,8 @@ void Survey::add(raft::NodeId node, const std::string& response) {
     return;
   versions_[node] = json["version"];
   if (json["room_bytes"].is_number_unsigned()) room_bytes_[node] = json["room_bytes"];
-  if (json["has_backup"] == true) backup_nodes_.insert(node);
+  if (json["has_backup"] == true)
+    backup_nodes_[node] = json["backup_settings"].is_string() ? json["backup_settings"] : "{}";
   for (auto& [key, replica] : json["replicas"].items()) {
     if (!replica.is_object() || !replica["state"].is_string() || !replica["problem"].is_string() ||
         !replica["auth"].is_string())
@@ -116,6 +117,11 @@ void Survey::add(raft::NodeId node, const std::string& response) {
       if (voter.is_string()) replicas_[id].voters.insert(voter.get<std::string>());
     }
   }
+}
+
+std::optional<std::string> Survey::backup_settings(raft::NodeId node) const {
+  if (!versions_.contains(node)) return std::nullopt;
+  return has_backup(node) ? backup_nodes_.at(node) : "{}";
 }
 
 bool Survey::all_know(uint64_t version) const {

@@ -49,6 +49,8 @@ class Survey {
   bool is_damaged(raft::NodeId replica) const;
   // Returns true if the node has the backup that take_survey() has asked for.
   bool has_backup(raft::NodeId node) const { return backup_nodes_.contains(node); }
+  // Returns the settings of that backup as JSON, or nullopt if the node has not responded.
+  std::optional<std::string> backup_settings(raft::NodeId node) const;
   // Returns null if the replica has not reported.
   const ReplicaProgress* progress_of(raft::NodeId replica) const;
   // Returns the number of keys in a replica that has applied the quota of the catalog, if one has.
@@ -107,7 +109,7 @@ class Survey {
   std::map<raft::NodeId, uint64_t> versions_;    // by node
   std::map<raft::NodeId, uint64_t> room_bytes_;  // by node
   std::map<raft::NodeId, Replica> replicas_;
-  std::set<raft::NodeId> backup_nodes_;
+  std::map<raft::NodeId, std::string> backup_nodes_;  // with its settings; old versions send none
 };
 
 // Calls `done` once, on the executor.  It may do so before it returns.  If `backup_of` names a

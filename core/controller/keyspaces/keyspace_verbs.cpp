@@ -97,15 +97,30 @@ void KeyspaceVerbs::create(ControlPtr control) {
   if (replicas == 0U || (nodes && nodes->empty()))
     arguments.fail("a keyspace needs at least one replica");
   if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
-  auto edit = [=, this](Placement* placement) {
-    Keyspace keyspace;
-    keyspace.name = name;
-    if (Status s = inherit_access(ctx_, &keyspace); !s.ok()) return s;
-    if (Status s = settings.apply(&keyspace); !s.ok()) return s;
-    return placement->create(std::move(keyspace), ctx_.identity().cluster, replicas.value_or(0),
-                             nodes.value_or(std::vector<std::string>()), backup_node);
+  // `saved` has the settings of the backup.  Those of the request override them.
+  const auto start = [=, this](ControlPtr call, const std::string& saved) {
+    auto edit = [=, this](Placement* placement) {
+      Keyspace keyspace;
+      keyspace.name = name;
+      auth::Arguments defaults(saved);
+      const uint64_t usual = nodes ? 0 : defaults.number("replicas").value_or(0);
+      if (Status s = inherit_access(ctx_, &keyspace); !s.ok()) return s;
+      if (Status s = KeyspaceSettings(&defaults).apply(&keyspace); !s.ok()) return s;
+      if (Status s = settings.apply(&keyspace); !s.ok()) return s;
+      return placement->create(std::move(keyspace), ctx_.identity().cluster,
+                               replicas.value_or(usual), nodes.value_or(std::vector<std::string>()),
+                               backup_node);
+    };
+    change(std::move(call), edit, await_members(name));
   };
-  change(std::move(control), edit, await_members(name));
+  if (backup_node.empty()) return start(std::move(control), "{}");
+  const auto restore = [=, this](ControlPtr call, const Survey& found) {
+    const MemberInfo* node = ctx_.membership().find_name(backup_node);
+    const auto saved = node != nullptr ? found.backup_settings(node->id) : "{}";
+    if (saved) return start(std::move(call), *saved);
+    call->fail({Code::kBusy, backup_node + " has the backup, but does not respond: try again"});
+  };
+  survey(std::move(control), restore, name);
 }
 
 void KeyspaceVerbs::update(ControlPtr control) {

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include <kvstore/sdk/text/keyspace_name.hpp>
+
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
@@ -88,11 +90,13 @@ void LocalReplicas::describe(ControlPtr control, uint64_t token) const {
         {"voters", view ? view->voters : std::vector<std::string>()},
         {"problem", problem}};
   }
-  const Keyspace* sought = catalog_->find(JsonFields(control->json).string("backup_of", ""));
-  const bool has_backup = sought != nullptr && has_backup_ && has_backup_(*sought);
+  const std::string sought = JsonFields(control->json).string("backup_of", "");
+  const std::string backup =
+      find_backup_ && sdk::is_keyspace_name(sought) ? find_backup_(sought) : "";
   control->finish(Code::kOk, {},
                   text_of(nlohmann::json{{"version", catalog_->version},
-                                         {"has_backup", has_backup},
+                                         {"has_backup", !backup.empty()},
+                                         {"backup_settings", backup},
                                          {"applied_index", ctx_.applied().index.value},
                                          {"token", token},
                                          {"room_bytes", reserve_.room_bytes()},

@@ -65,9 +65,10 @@ class LocalReplicas {
   }
   // A joining replica has aborted a snapshot that did not fit, or has more room now.
   void on_lacks_space(raft::NodeId replica, bool lacks) { replicas_[replica].lacks_space = lacks; }
-  // `has_backup` tells if a backup waits for this keyspace.  Only a recovery calls it.
-  void find_backups_with(std::function<bool(const Keyspace&)> has_backup) {
-    has_backup_ = std::move(has_backup);
+  // `find` returns the settings of the backup that waits for a keyspace of this name, as JSON, or
+  // "" if there is none.  Only a recovery and a creation from a backup call it.
+  void find_backups_with(std::function<std::string(const std::string&)> find) {
+    find_backup_ = std::move(find);
   }
   // Passes kReplicaRemovedVerb to `submit` until the catalog has dropped the replica.  A host-only
   // node leaves that to the leader, who asks it.
@@ -94,7 +95,7 @@ class LocalReplicas {
 
   std::map<raft::NodeId, Local> replicas_;
   uint64_t next_report_ms_ = 0;
-  std::function<bool(const Keyspace&)> has_backup_;
+  std::function<std::string(const std::string&)> find_backup_;
 };
 
 }  // namespace kvstore::node

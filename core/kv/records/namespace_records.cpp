@@ -34,19 +34,20 @@ std::string encode_store_usage(const StoreUsage& record) {
   return out;
 }
 
-Result<StoreUsage> read_store_usage(View& view) {
-  Result<StoreUsage> record = StoreUsage();
-  const Status read = view.get(kTableSystem, kStoreUsageKey, [&](Bytes stored) {
-    Decoder d(stored);
-    const uint8_t format = d.u8();
-    record->space = {"", d.varint(), d.varint(), d.varint(), d.varint()};
-    record->version = d.varint();
-    record->stays_empty = format == kEmptyStoreFormat;
-    if ((format != kNamespaceFormat && !record->stays_empty) || record->version == 0 || !d.done())
-      record = corrupt("the record of the store's quota is damaged");
-  });
-  if (!read.ok() && read.code() != Code::kNotFound) return read;
+Result<StoreUsage> decode_store_usage(Bytes stored) {
+  Decoder d(stored);
+  const uint8_t format = d.u8();
+  StoreUsage record;
+  record.space = {"", d.varint(), d.varint(), d.varint(), d.varint()};
+  record.version = d.varint();
+  record.stays_empty = format == kEmptyStoreFormat;
+  if ((format != kNamespaceFormat && !record.stays_empty) || record.version == 0 || !d.done())
+    return corrupt("the record of the store's quota is damaged");
   return record;
+}
+
+Result<StoreUsage> read_store_usage(View& view) {
+  return read_system(view, kStoreUsageKey, decode_store_usage);
 }
 
 Status append_namespace(Bytes key, Bytes value, std::vector<Namespace>* all) {

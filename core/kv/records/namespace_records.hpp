@@ -30,7 +30,8 @@ struct StoreUsage {
 inline constexpr Bytes kStoreUsageKey = "quota";
 
 std::string encode_store_usage(const StoreUsage& record);
-// CORRUPT if the record is malformed.
+// These return CORRUPT if the record is malformed.
+Result<StoreUsage> decode_store_usage(Bytes stored);
 Result<StoreUsage> read_store_usage(View& view);
 
 std::string namespace_key(Bytes prefix);

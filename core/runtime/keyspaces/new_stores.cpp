@@ -105,7 +105,8 @@ Status create_stores(const ReplicaOptions& options, const KeyringFile& keys,
   if (status.ok()) status = stores.open(options, keys, &log, &state);
   if (status.ok() && !backup.folder.empty()) {
     stores.upgrade_state(kv::kKeyspacesLevel, &state);
-    status = restore_stores(keyspace, backup, &log, &state);
+    if (keys.keyring() == nullptr) status = check_may_decrypt(backup.folder, backup.key);
+    if (status.ok()) status = restore_stores(keyspace, backup, &log, &state);
     // A backup that is unusable or too large must not stop the node, or hold up other keyspaces.
     if (!status.ok() && status.code() != Code::kCancelled) status = invalid(status.message());
   } else if (const std::optional<raft::Entry> entry = first_entry(keyspace, replica);

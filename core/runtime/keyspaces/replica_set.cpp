@@ -159,10 +159,13 @@ Status ReplicaSet::start(const Identity& identity) {
   }
   if (!salvages_) report_survivors();
   if (Status s = follow_catalog(); !s.ok()) return s;
-  const auto has_backup = [dir = options_.data_dir](const Keyspace& keyspace) {
-    return has_staged_backup(staging_folder(dir, keyspace));
+  const auto find_backup = [dir = options_.data_dir](const std::string& name) {
+    Keyspace keyspace;
+    keyspace.name = name;
+    const std::string folder = staging_folder(dir, keyspace);
+    return has_staged_backup(folder) ? planned_settings(folder) : "";
   };
-  report([has_backup](LocalReplicas& to) { to.find_backups_with(has_backup); });
+  report([find_backup](LocalReplicas& to) { to.find_backups_with(find_backup); });
   is_starting_ = false;
   thread_ = std::thread([this] { run(); });
   return Status();

@@ -269,13 +269,24 @@ Status put_lineage(plugin::Restore* restore, const RestoreFile& file, const Save
   return put_pairs(restore, {&pair, 1});
 }
 
-Result<wire::SnapshotFileHeader> read_restore_header(const ProcessOptions& options) {
+// The result is not an object if the plan cannot be read.
+nlohmann::json parse_plan(const std::string& folder) {
+  std::ifstream in(folder + "/" + wire::kRestorePlanName);
+  return nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
+}
+
+Result<wire::SnapshotFileHeader> read_restore_header(const std::string& folder,
+                                                     const seal::KeyPtr& key) {
   RestoreFile file;
-  file.path = options.data_dir + "/" + wire::kRestoreFileName;
-  file.key = options.master_keys.restore_key;
+  file.path = folder + "/" + wire::kRestoreFileName;
+  file.key = key;
   wire::SnapshotFileReader reader;
   if (Status s = read_file(file, /*whole=*/false, &reader); !s.ok()) return s;
   return *reader.header();
+}
+
+Result<wire::SnapshotFileHeader> read_restore_header(const ProcessOptions& options) {
+  return read_restore_header(options.data_dir, options.master_keys.restore_key);
 }
 
 bool is_first_member(const ProcessOptions& options) {
@@ -345,8 +356,7 @@ Status defer_restore(ProcessOptions* options) {
 }
 
 Status check_may_join(const ProcessOptions& options, const wire::ClusterId& cluster) {
-  std::ifstream in(options.data_dir + "/" + wire::kRestorePlanName);
-  const nlohmann::json plan = nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
+  const nlohmann::json plan = parse_plan(options.data_dir);
   if (plan.contains("if_new")) return Status();
   if (!has_precedence(options, plan)) {
     const Result<wire::SnapshotFileHeader> header = read_restore_header(options);
@@ -357,6 +367,24 @@ Status check_may_join(const ProcessOptions& options, const wire::ClusterId& clus
                   "to restore it, stop them and empty their data directories; to join them "
                   "instead, empty {0}",
                   options.data_dir, cluster_id_text(cluster)));
+}
+
+Status check_may_decrypt(const std::string& folder, const seal::KeyPtr& key) {
+  if (!key || !read_restore_header(folder, key) || parse_plan(folder).contains("allow_plaintext"))
+    return Status();
+  return invalid(fmt::format(
+      "the backup in {} is encrypted, but this node would store its values as plaintext: set "
+      "encryption.key on all nodes, or run the restore command again with --force "
+      "--allow-plaintext",
+      folder));
+}
+
+std::string planned_settings(const std::string& folder) {
+  std::error_code ignored;  // the caller must not block on another kind of file
+  if (!std::filesystem::is_regular_file(folder + "/" + wire::kRestorePlanName, ignored))
+    return "{}";
+  const nlohmann::json plan = parse_plan(folder);
+  return plan.contains("settings") ? plan["settings"].dump() : "{}";
 }
 
 Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir,
@@ -510,9 +538,8 @@ Status remove_restore_file(const std::string& data_dir) {
 }
 
 void discard_restore_file(const std::string& data_dir) {
-  std::ifstream plan(data_dir + "/" + wire::kRestorePlanName);
   std::error_code ignored;  // what remains is never used without --restore-on
-  if (nlohmann::json::parse(plan, nullptr, /*allow_exceptions=*/false).contains("keyspaces"))
+  if (parse_plan(data_dir).contains("keyspaces"))
     std::filesystem::remove_all(data_dir + "/" + wire::kKeyspaceRestoresName, ignored);
   const Status removed = remove_restore_file(data_dir);
   KVS_LOG(kWarn, "restore", "the backup in {} is not used, because this node joined a cluster: {}",

@@ -87,6 +87,12 @@ Status defer_restore(ProcessOptions* options);
 // --if-new, returns INVALID on the first initial member, and for the cluster that the file is from.
 Status check_may_join(const ProcessOptions& options, const wire::ClusterId& cluster);
 
+// For a node without encryption.  INVALID if `folder` has a file that is encrypted with `key`,
+// unless its plan allows plaintext.
+Status check_may_decrypt(const std::string& folder, const seal::KeyPtr& key);
+// Returns the arguments for keyspace.create that the plan in `folder` has, as a JSON object.
+std::string planned_settings(const std::string& folder);
+
 // Returns the file to restore, or nullopt if there is none. `known` is the content of node.json, or
 // null on the first start. The file must be encrypted with `key`, or be unencrypted if that is
 // null.
