@@ -10,7 +10,6 @@ kind: KvstoreBackup
 metadata: {name: kv}
 spec:
   cluster: kv
-  allKeyspaces: true
   to: {claimName: kv-backups}
   claimSize: 50Gi
   keep: hours=48,daily=7,weekly=5

@@ -215,7 +215,7 @@ func (s site) verifyKeyspaces(names ...string) {
 func TestRestoreOfAllKeyspaces(t *testing.T) {
 	s := newSite(t)
 	s.createKey("backup")
-	s.attach("Backup", "kv", "allKeyspaces: true, to: {claimName: backups}, claimSize: 1Gi, keySecretName: backup")
+	s.attach("Backup", "kv", "to: {claimName: backups}, claimSize: 1Gi, keySecretName: backup")
 	s.create("deletionPolicy: Delete")
 	load := s.startLoad()
 	s.awaitBackup("kv")
@@ -224,12 +224,29 @@ func TestRestoreOfAllKeyspaces(t *testing.T) {
 	s.awaitBackup("kv")
 	s.kubectl("create", "job", "now", "--from=cronjob/kv-verify")
 	reaches[api.KvstoreBackup](s, "kv", api.Verified, "^Verified")
+	s.attach("Restore", "partial", "from: {backup: {claimName: backups, revision: 1}}")
+	s.restoreReports("partial", "^Failed.*each keyspace has its own")
 	s.kubectl("delete", "kvc,kvk,kvb", "--all")
 	s.equal(s.claimNames(), []string{"backups"})
 
-	s.create("restoreFrom: {claimName: backups, allKeyspaces: true, keySecretName: backup}")
+	s.create("restoreFrom: {claimName: backups, keySecretName: backup}")
 	load.verifyStored()
 	s.verifyKeyspaces("events", "jobs", "locks")
+
+	events := s.named("events")
+	events.create("members: 1, restoreFrom: {claimName: backups, keyspace: events, keySecretName: backup}")
+	events.call("GET", "/kv/kept", "", nil)
+}
+
+func TestPlaintextBackup(t *testing.T) {
+	s := newSite(t)
+	s.createKey("master")
+	s.attach("Backup", "kv", "to: {claimName: backups}, claimSize: 1Gi")
+	s.create("members: 1, encryption: {secretName: master}")
+	reaches[api.KvstoreBackup](s, "kv", api.Ready, "^NeedsKey.*keySecretName.*allowPlaintext")
+	s.equal(s.kubectl("get", "deployment/kv-backup", "--ignore-not-found"), "")
+	s.attach("Backup", "kv", "to: {claimName: backups}, allowPlaintext: true")
+	s.awaitBackup("kv")
 }
 
 func TestRecoveryInPlace(t *testing.T) {

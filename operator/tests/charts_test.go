@@ -16,10 +16,10 @@ func TestPlainChartAndAdoption(t *testing.T) {
 	s.createClaim("backups")
 	s.helm("install", "kv", plainChart, "--set=tls.issuerRef.name=ca,alerts.enabled=true,backup.claimName=backups")
 	load := s.startLoad()
-	var key struct{ Key string }
-	s.call("POST", "/auth/keys", "{}", &key)
-	s.kubectl("create", "secret", "generic", "kv-backup-token", "--from-literal=token="+key.Key)
 	s.call("GET", "/kv/_kvstore/backup/default", "", nil)
+	s.call("POST", "/keyspaces", `{"name": "events"}`, nil)
+	s.call("GET", "/keyspaces/events/kv/_kvstore/backup/default", "", nil)
+	s.call("DELETE", "/keyspaces/events", "", nil)
 	for _, values := range []string{"replicas=5", `etcdApi=true,config.limits\.watches_max=1000`} {
 		s.helm("upgrade", "kv", plainChart, "--reuse-values", "--set="+values)
 		s.kubectl("rollout", "status", "statefulset/kv", "--timeout=3m")
@@ -39,6 +39,21 @@ func TestPlainChartAndAdoption(t *testing.T) {
 	s.equal(shape(), before)
 	s.replaceCA("tls: {caOverlap: 1s}")
 	load.verify()
+}
+
+func TestServiceKeysOfChartsBackup(t *testing.T) {
+	t.Parallel()
+	s := newNamespace(t)
+	s.imitateCertManager()
+	s.createClaim("backups")
+	s.helm("install", "kv", plainChart, "--set=tls.issuerRef.name=ca,backup.claimName=backups,backup.tokenSecretName=tokens")
+	s.call("POST", "/keyspaces", `{"name": "events"}`, nil)
+	var first, second struct{ Key string }
+	s.call("POST", "/auth/keys", "{}", &first)
+	s.call("POST", "/keyspaces/events/auth/keys", "{}", &second)
+	s.kubectl("create", "secret", "generic", "tokens", "--from-literal=token="+first.Key, "--from-literal=events.token="+second.Key)
+	s.call("GET", "/kv/_kvstore/backup/default", "", nil)
+	s.call("GET", "/keyspaces/events/kv/_kvstore/backup/default", "", nil)
 }
 
 func TestValidation(t *testing.T) {
@@ -97,7 +112,9 @@ func TestValidation(t *testing.T) {
 		{"Restore", "a", restore + "{backup: {claimName: b, until: '2026-03-01T12:00:00Z', revision: 5}}", "spec.from.backup.*only one"},
 		{"Backup", "a", backup + "keyspace: other, allKeyspaces: true", "spec.allKeyspaces.*cannot be combined"},
 		{"Restore", "a", restore + "{backup: {claimName: b, allKeyspaces: true, revision: 5}}", "allKeyspaces.*use until"},
-		{"Restore", "a", restore + "{backup: {claimName: b, skipKeyspaces: [a]}}", "skipKeyspaces.*needs allKeyspaces"},
+		{"Restore", "a", restore + "{backup: {claimName: b, skipKeyspaces: [a], revision: 5}}", "skipKeyspaces.*use until"},
+		{"Restore", "a", restore + "{backup: {claimName: b, skipKeyspaces: [a], keyspace: b}}", "keyspace.*cannot be combined"},
+		{"Restore", "a", restore + "{backup: {claimName: b, allKeyspaces: true, keyspace: b}}", "keyspace.*cannot be combined"},
 		{"Restore", "a", restore + "{backup: {claimName: b}, inPlace: true}", "inPlace.*needs survivors"},
 		{"Keyspace", "default", "cluster: kv", "must not be default"},
 		{"Keyspace", "old", "cluster: kv, name: other", "spec.name.*cannot change"},
@@ -112,6 +129,7 @@ func TestValidation(t *testing.T) {
 	for _, c := range [][3]string{
 		{plainChart, "replicas=2", "/replicas"}, {plainChart, "replica=3", "'replica' not allowed"},
 		{plainChart, "config.bootstrap=true", "sets bootstrap itself"}, {operatorChart, "scope=all", "/scope"},
+		{plainChart, "encryption.secretName=a,backup.claimName=b", "set backup.keySecretName, or backup.allowPlaintext"},
 	} {
 		if _, err := bed.Run("", "helm", "template", "kv", c[0], "--set="+c[1]); !strings.Contains(fmt.Sprint(err), c[2]) {
 			t.Errorf("%v: got %v", c, err)

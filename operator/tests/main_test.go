@@ -20,7 +20,6 @@ import (
 const (
 	image         = "localhost/kvstore:0.4.0"
 	nextImage     = "localhost/kvstore:next"
-	releaseImage  = "localhost/kvstore:release"
 	backupImage   = "localhost/kvstore-backup:0.4.0"
 	operatorImage = "localhost/kvstore-operator:0.4.0"
 	previousImage = "localhost/kvstore:previous" // has the operator too
@@ -29,8 +28,7 @@ const (
 var (
 	dir      = flag.String("dir", "", "folder for logs and volumes")
 	programs = flag.String("programs", "", "folder with bin and lib of this version")
-	release  = flag.String("release", "", "the same for the last release")
-	previous = flag.String("previous", "", "the same for the first release with an operator, and its charts")
+	previous = flag.String("previous", "", "the same for the last release, and its charts")
 	ipv6     = flag.Bool("ipv6", false, "give the cluster only IPv6")
 	guests   = flag.String("guests", "", "folder of make-guest")
 	fault    = flag.String("fault", "", "kill: kill the operator after each action; lag: give it outdated objects; previous: use the earlier operator and charts")
@@ -48,7 +46,7 @@ func TestMain(m *testing.M) {
 		*programs, operatorChart, plainChart = *previous, *previous+"/charts/kvstore-operator", *previous+"/charts/kvstore"
 	}
 	kube = bed.Start(*dir, *guests, *ipv6, map[string]string{
-		image: *programs, nextImage: *programs, backupImage: *programs, operatorImage: *programs, releaseImage: *release, previousImage: *previous,
+		image: *programs, nextImage: *programs, backupImage: *programs, operatorImage: *programs, previousImage: *previous,
 	})
 	if flag.NArg() > 0 {
 		shell := exec.Command(flag.Arg(0), flag.Args()[1:]...)

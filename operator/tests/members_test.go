@@ -87,17 +87,17 @@ func TestUpgrade(t *testing.T) {
 
 func TestUpgradeFromRelease(t *testing.T) {
 	s := newSite(t)
-	s.apply("%s", manifest("Cluster", "kv", "image: "+releaseImage))
+	s.apply("%s", manifest("Cluster", "kv", "image: "+previousImage))
 	s.healthy()
 	load, level := s.startLoad(), s.status().FeatureLevel
-	for _, image := range []string{image, releaseImage, image} {
+	for _, image := range []string{image, previousImage, image} {
 		s.change("image: " + image)
 		s.equal(s.status().FeatureLevel, level)
 	}
 	s.reports(api.Progressing, "HoldingLevel")
 	s.patch("upgrade: {holdLevelFor: 0s}")
 	s.until("the level has risen", func() bool { return s.status().FeatureLevel > level })
-	s.patch("image: " + releaseImage) // too late: it passes the check, but cannot start
+	s.patch("image: " + previousImage) // too late: it passes the check, but cannot start
 	s.reports(api.Progressing, "Updating.*exit code")
 	s.equal(s.status().Current, "2/3")
 	s.change("image: " + image)

@@ -10,9 +10,6 @@ import (
 	"testing"
 	"time"
 
-	appsv1 "k8s.io/api/apps/v1"
-	corev1 "k8s.io/api/core/v1"
-
 	api "kvstore/operator/api/v1alpha1"
 	"kvstore/operator/internal/objects"
 	"kvstore/operator/tests/bed"
@@ -48,7 +45,7 @@ func newTenant(t *testing.T) site {
 func tenantFiles(spec string) string {
 	return "---\n" + manifest("Cluster", "kv", "deletionPolicy: Delete, storage: {size: 2Gi}, podTemplate: {securityContext: "+arbitraryUser+
 		", topologySpreadConstraints: [{maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway}]}, "+spec) +
-		"\n---\n" + manifest("Backup", "kv", "cluster: kv, allKeyspaces: true, to: {claimName: backups}, claimSize: 1Gi") +
+		"\n---\n" + manifest("Backup", "kv", "cluster: kv, to: {claimName: backups}, claimSize: 1Gi") +
 		"\n---\n" + manifest("Keyspace", "events", "cluster: kv, bytesMax: 1000000")
 }
 
@@ -82,7 +79,7 @@ func (s site) live(apply func(files string), remove func()) {
 	load.verify()
 
 	s.awaitBackup("kv")
-	s.attach("Restore", "rescue", "from: {backup: {claimName: backups, allKeyspaces: true}}, confirm: "+s.status().ClusterID)
+	s.attach("Restore", "rescue", "from: {backup: {claimName: backups}}, confirm: "+s.status().ClusterID)
 	s.restoreReports("rescue", "^Complete")
 	s.healthy()
 	load.verifyStored()
@@ -163,57 +160,4 @@ func TestWatchedNamespaces(t *testing.T) {
 	first.change("monitoring: null, networkPolicy: null")
 	s.equal(strings.Contains(extras(), "items: []"), true)
 	load.verify()
-}
-
-// It runs alone, because it installs the earlier definitions.
-func TestUpgradeOfOperator(t *testing.T) {
-	s, system := newNamespace(t), site{T: t, namespace: "kvstore-system"}
-	system.helm("install", "kvstore-operator", *previous+"/charts/kvstore-operator", "--set=clusterDomain=wrong,image="+previousImage, "--wait")
-	t.Cleanup(func() {
-		s.kubectl("delete", "kvc", "--all") // their finalizers need the operator
-		system.helm("uninstall", "kvstore-operator", "--wait")
-	})
-	apply := func(name, spec string) {
-		s.run("---\n"+manifest("Cluster", name, "image: '"+previousImage+"', "+spec), "kubectl", "-n", s.namespace, "apply", "--server-side", "-f", "-")
-	}
-	misnamed := s.named("misnamed")
-	apply("misnamed", "")
-	s.until("misnamed has its pods", func() bool { return len(s.pods(objects.ComponentLabel, "server")) == 3 })
-	system.helm("upgrade", "kvstore-operator", *previous+"/charts/kvstore-operator", "--set=image="+previousImage, "--wait")
-	const spec = "deletionPolicy: Delete, podTemplate: {resources: {limits: {cpu: 1}}}"
-	apply("kv", spec)
-	crowded, borrowing := s.named("crowded"), s.named("borrowing")
-	apply("crowded", s.onHosts(1))
-	s.leaveClaim("data-borrowing-0", 2)
-	apply("borrowing", "members: 1, deletionPolicy: Delete")
-	s.attach("Backup", "kv", "to: {claimName: backups}, claimSize: 1Gi")
-	s.healthy()
-	crowded.healthy()
-	borrowing.reports(api.Available, "^Serving")
-	load := s.startLoad()
-	s.awaitBackup("kv")
-	files, before := s.backupFiles("backups"), slices.Concat(s.incarnations(), crowded.incarnations(), borrowing.incarnations())
-
-	system.helm("upgrade", "kvstore-operator", operatorChart, "--reuse-values", "--set=image="+operatorImage, "--wait")
-	s.reports(api.Ready, "^Healthy")
-	borrowing.reports(api.Ready, "^Healthy")
-	crowded.reports(api.Redundant, "^SharedHost")
-	misnamed.healthy()
-	s.equal(slices.Concat(s.incarnations(), crowded.incarnations(), borrowing.incarnations()), before)
-	apply("kv", spec)
-	s.kubectl("delete", "pod", "crowded-1")
-	s.until("crowded-1 has returned to its host", func() bool { return crowded.readyPods() == 3 })
-	s.kubectl("delete", "kvc", "borrowing", "crowded", "misnamed")
-	s.equal(get[corev1.PersistentVolumeClaim](s, "data-borrowing-0").Status.Phase, corev1.ClaimBound)
-
-	s.attach("Backup", "recent", "to: {claimName: backups}, keep: last=1") // its agent is of the earlier release
-	s.awaitBackup("recent")
-	s.change("image: " + image)
-	s.equal(get[appsv1.StatefulSet](s, "kv").Spec.Template.Spec.Containers[0].Image, image)
-	load.verify()
-	s.awaitBackup("kv")
-	s.equal(s.backupFiles("backups")[:len(files)], files)
-	load.site = s.named("copy")
-	load.create("members: 1, restoreFrom: {claimName: backups}")
-	load.verifyStored()
 }

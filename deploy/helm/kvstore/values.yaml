@@ -48,10 +48,13 @@ backup:
   claimName: ""
   # {path: "s3:bucket/kv", secretName: a Secret with rclone.conf, image: the image kvstore-backup}
   rclone: null
-  # The Secret with a service key of the agent's user, in the entry "token". By default, NAME-backup-token.
+  # Back up only this keyspace. By default, the backup has all.
+  keyspace: ""
+  # A Secret with a service key in the entry "token", and in KEYSPACE.token for each further keyspace. By default, the agent is root.
   tokenSecretName: ""
-  # A Secret whose entry "key" encrypts the backup.
+  # A Secret whose entry "key" encrypts the backup. An encrypted cluster needs it, or allowPlaintext.
   keySecretName: ""
+  allowPlaintext: false
   keep: ""
   # By default, the agent requests 128 MiB of memory, and is limited to 2 GiB.
   resources: {}

@@ -16,6 +16,7 @@ import (
 // +kubebuilder:printcolumn:name=Test,type=string,JSONPath=`.status.conditions[?(@.type=="Verified")].reason`
 // +kubebuilder:printcolumn:name=Newest,type=date,JSONPath=`.status.newest`
 // +kubebuilder:printcolumn:name=State,type=string,JSONPath=`.status.conditions[?(@.type=="Current")].reason`
+// +kubebuilder:printcolumn:name=Scope,type=string,JSONPath=`.status.scope`,priority=1
 // +kubebuilder:printcolumn:name=Age,type=date,JSONPath=`.metadata.creationTimestamp`
 type KvstoreBackup struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -38,13 +39,13 @@ func (b *KvstoreBackup) Conditions() *Conditioned { return &b.Status.Conditioned
 
 // BackupSpec describes a backup.
 // +kubebuilder:validation:XValidation:rule="!has(self.claimSize) || has(self.to.claimName)",message="needs to.claimName",fieldPath=".claimSize"
-// +kubebuilder:validation:XValidation:rule="!has(self.allKeyspaces) || !self.allKeyspaces || self.keyspace == 'default'",message="cannot be combined with keyspace",fieldPath=".allKeyspaces"
+// +kubebuilder:validation:XValidation:rule="!has(self.allKeyspaces) || !self.allKeyspaces || !has(self.keyspace) || self.keyspace == 'default'",message="cannot be combined with keyspace",fieldPath=".allKeyspaces"
+// +kubebuilder:validation:XValidation:rule="(has(self.keyspace) ? self.keyspace : 'default') == (has(oldSelf.keyspace) ? oldSelf.keyspace : 'default')",message="cannot change, except between default and none",fieldPath=".keyspace"
 type BackupSpec struct {
 	ClusterRef `json:",inline"`
-	// +kubebuilder:default=default
-	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="cannot change"
+	// Back up only this keyspace. By default, the backup has all with their settings, also future ones.
 	Keyspace KeyspaceName `json:"keyspace,omitempty"`
-	// Back up every keyspace with its settings, also future ones.
+	// Overrides keyspace: default.
 	AllKeyspaces bool     `json:"allKeyspaces,omitempty"`
 	To           Location `json:"to"`
 	// The name of an ended backup in the same location. Its files are otherwise kept by its own rules.
@@ -55,6 +56,8 @@ type BackupSpec struct {
 	ClaimSize *resource.Quantity `json:"claimSize,omitempty"`
 	// A Secret whose entry "key" encrypts the backup. It has 32 bytes in base64.
 	KeySecretName Name `json:"keySecretName,omitempty"`
+	// Back up an encrypted cluster without a key.
+	AllowPlaintext bool `json:"allowPlaintext,omitempty"`
 	// The time between base snapshots.
 	// +kubebuilder:default="6h"
 	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('1m') && duration(self) <= duration('744h')",message="must be at least 1m, and at most 744h"
@@ -72,6 +75,14 @@ type BackupSpec struct {
 	// +kubebuilder:validation:MaxLength=100
 	// +kubebuilder:validation:XValidation:rule="self.matches('^(@(hourly|daily|weekly|monthly|yearly)|[-*/,0-9]+( +[-*/,?0-9A-Za-z]+){3} +[-*/,?0-6A-Za-z]+)$')",message="must be a schedule such as @daily or '0 3 * * 0'"
 	VerifySchedule string `json:"verifySchedule,omitempty"`
+}
+
+// OnlyKeyspace returns "" for a backup of all keyspaces.
+func (s BackupSpec) OnlyKeyspace() KeyspaceName {
+	if s.AllKeyspaces {
+		return ""
+	}
+	return s.Keyspace
 }
 
 // Location is where backups are stored.
@@ -100,6 +111,8 @@ type Rclone struct {
 // BackupStatus is the observed state of a backup.
 type BackupStatus struct {
 	Conditioned `json:",inline"`
+	// The keyspaces that are backed up, in words.
+	Scope string `json:"scope,omitempty"`
 	// The cluster or keyspace that the periods belong to.
 	ClusterID string `json:"clusterId,omitempty"`
 	// The end of the last period.

@@ -39,6 +39,8 @@ func (m *KvstoreMirror) Conditions() *Conditioned { return &m.Status.Conditioned
 type MirrorSpec struct {
 	ClusterRef `json:",inline"`
 	From       MirrorSource `json:"from"`
+	// Copy an encrypted cluster to one without encryption.
+	AllowPlaintext bool `json:"allowPlaintext,omitempty"`
 }
 
 // MirrorSource is the primary.

@@ -59,7 +59,8 @@ type RestoreSource struct {
 // BackupSource is a moment in a backup. By default, it is the newest.
 // +kubebuilder:validation:XValidation:rule="!has(self.until) || !has(self.revision)",message="may have only one of until and revision"
 // +kubebuilder:validation:XValidation:rule="!has(self.allKeyspaces) || !self.allKeyspaces || !has(self.revision)",message="cannot be combined with revision, because each keyspace has its own: use until",fieldPath=".allKeyspaces"
-// +kubebuilder:validation:XValidation:rule="!has(self.skipKeyspaces) || has(self.allKeyspaces) && self.allKeyspaces",message="needs allKeyspaces",fieldPath=".skipKeyspaces"
+// +kubebuilder:validation:XValidation:rule="!has(self.skipKeyspaces) || !has(self.revision)",message="cannot be combined with revision, because each keyspace has its own: use until",fieldPath=".skipKeyspaces"
+// +kubebuilder:validation:XValidation:rule="!has(self.keyspace) || !has(self.skipKeyspaces) && !(has(self.allKeyspaces) && self.allKeyspaces)",message="cannot be combined with allKeyspaces or skipKeyspaces",fieldPath=".keyspace"
 type BackupSource struct {
 	Location `json:",inline"`
 	// The Secret with the key of an encrypted backup.
@@ -68,7 +69,9 @@ type BackupSource struct {
 	// +kubebuilder:validation:MaxLength=64
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$')",message="must be the uuid of a cluster, as in its status"
 	ClusterID string `json:"clusterId,omitempty"`
-	// Restore every keyspace, from a backup with allKeyspaces.
+	// Restore only this keyspace, as the new cluster's default. By default, all in the backup are restored.
+	Keyspace KeyspaceName `json:"keyspace,omitempty"`
+	// Refuse a backup that has only one keyspace of its cluster.
 	AllKeyspaces bool `json:"allKeyspaces,omitempty"`
 	// Omit these, for example because their backup is damaged.
 	// +kubebuilder:validation:MaxItems=64
@@ -79,6 +82,16 @@ type BackupSource struct {
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=9007199254740991
 	Revision int64 `json:"revision,omitempty"`
+}
+
+// InCluster returns the source for a restore that replaces the cluster with this id and these further keyspaces.
+func (s BackupSource) InCluster(id string, keyspaces []string) *BackupSource {
+	if s.ClusterID == "" && (s.Keyspace == "" || s.Keyspace == "default") { // any other has its own id
+		s.ClusterID = id
+	}
+	// A backup that lacks the cluster's keyspaces must not replace it unasked.
+	s.AllKeyspaces = s.AllKeyspaces || s.Keyspace == "" && s.ClusterID == id && len(keyspaces) > 0
+	return &s
 }
 
 // RestoreStatus is the plan and the result of a restore.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -24,6 +25,9 @@ import (
 // A backup or a standby that is further behind than this, beyond its own interval, is not current.
 const lagMax = 30 * time.Second
 
+// needsKey is the reason of Current for a backup that would store an encrypted cluster as plaintext.
+const needsKey = "NeedsKey"
+
 func (o *operator) reconcileBackup(ctx context.Context, backup *api.KvstoreBackup, cluster objects.Cluster) error {
 	s, err := o.newSession(ctx, cluster)
 	if err != nil {
@@ -37,6 +41,9 @@ func (o *operator) reconcileBackup(ctx context.Context, backup *api.KvstoreBacku
 		return err
 	}
 	agent, verifier := s.BackupAgent(backup, keep, s.Secrets[s.SecretName(objects.Backup)]), s.VerifyJob(backup)
+	if s.Spec.Encryption != nil && backup.Spec.KeySecretName == "" && !backup.Spec.AllowPlaintext {
+		return o.refusePlaintext(ctx, s, backup, agent)
+	}
 	if s.HasCheckedSpec() && (rival == "" || s.Agents[agent.Name] != nil) { // a wrong image must not stop the backup
 		if err := errors.Join(ensure(ctx, o, backup, agent), ensure(ctx, o, backup, verifier)); err != nil {
 			return err
@@ -50,14 +57,12 @@ func (o *operator) reconcileBackup(ctx context.Context, backup *api.KvstoreBacku
 	if err := o.describeVerification(ctx, s, backup, verifier); err != nil {
 		return err
 	}
-	keyspaces, success := []string{""}, "the agent stores the changes"
-	if backup.Spec.AllKeyspaces {
-		keyspaces, success = append([]string{"default"}, s.Status.Keyspaces...), success+" of all keyspaces"
+	keyspaces, success := []string{""}, "the agent stores the changes of "+backup.Status.Scope
+	if backup.Spec.OnlyKeyspace() == "" {
+		keyspaces = append([]string{"default"}, s.Status.Keyspaces...)
 		for _, name := range s.Status.Keyspaces { // one that refuses must not stop the others
 			err = cmp.Or(err, o.createAgentUser(ctx, s, backup, "/keyspaces/"+name))
 		}
-	} else if len(s.Status.Keyspaces) > 0 {
-		success += " of the keyspace " + string(backup.Spec.Keyspace) + "; allKeyspaces would add the others"
 	}
 	if len(sharers) > 0 {
 		success += "; it shares its files with " + strings.Join(sharers, ", ") + ", so a file stays while any of them keeps it"
@@ -67,6 +72,21 @@ func (o *operator) reconcileBackup(ctx context.Context, backup *api.KvstoreBacku
 		problem = err.Error()
 	}
 	return cmp.Or(o.describeBackup(ctx, s, backup, oldestTimes(ctx, pods, keyspaces), problem, success), s.checkRollout(agent))
+}
+
+// refusePlaintext lets an existing agent run until its image changes, so that an upgrade of the operator alone ends no backup.
+func (o *operator) refusePlaintext(ctx context.Context, s *session, backup *api.KvstoreBackup, agent *appsv1.Deployment) error {
+	const remedy = ", because the cluster is encrypted: set keySecretName, or allowPlaintext to store its values in the clear"
+	existing := s.Agents[agent.Name]
+	if existing == nil || !metav1.IsControlledBy(existing, backup) {
+		backup.Status.Set(api.Current, false, needsKey, "nothing is backed up"+remedy)
+		return nil
+	}
+	backup.Status.Set(api.Current, false, needsKey, "the earlier agent gets no changes, and stops with the next image"+remedy)
+	if !s.HasCheckedSpec() || existing.Spec.Template.Spec.Containers[0].Image == agent.Spec.Template.Spec.Containers[0].Image {
+		return o.resumeAgent(ctx, s, agent)
+	}
+	return client.IgnoreNotFound(o.Delete(ctx, existing))
 }
 
 func (o *operator) describeBackup(ctx context.Context, s *session, backup *api.KvstoreBackup, times backupTimes, problem, success string) error {
@@ -84,7 +104,8 @@ func (o *operator) describeBackup(ctx context.Context, s *session, backup *api.K
 		status.Set(api.Current, false, "Behind", "the agent does not store the changes: "+problem)
 	case !times.base.IsZero():
 		// Only a base begins a period.
-		job := s.ListJob(backup, backup.Spec.To, status.ClusterID, []int64{times.firstBase.Unix(), time.Now().Unix() / 3600})
+		from := &api.BackupSource{Location: backup.Spec.To, ClusterID: status.ClusterID}
+		job := s.ListJob(backup, from, []int64{times.firstBase.Unix(), time.Now().Unix() / 3600})
 		periods, err := o.listPeriods(ctx, backup, s.Limits, job)
 		if err == nil {
 			status.Periods = periods
@@ -123,8 +144,8 @@ func (o *operator) prepareBackup(ctx context.Context, s *session, backup *api.Kv
 		}
 	}
 	prefix, keyspace := "", kvstore.Keyspace{ClusterID: s.Status.ClusterID}
-	if backup.Spec.Keyspace != "default" {
-		prefix = "/keyspaces/" + string(backup.Spec.Keyspace)
+	if name := cmp.Or(backup.Spec.Keyspace, "default"); name != "default" {
+		prefix = "/keyspaces/" + string(name)
 		if err := s.do(ctx, http.MethodGet, prefix, nil, &keyspace); err != nil {
 			return err
 		}

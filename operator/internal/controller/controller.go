@@ -82,7 +82,7 @@ func Register(manager ctrl.Manager, domain string) error {
 	}
 	return errors.Join(
 		clusters.Complete(reconcile.Func(o.reconcileCluster)),
-		attachedFor(manager, &api.KvstoreBackup{}).Owns(&batchv1.Job{}).Complete(attached(o, api.Current, o.reconcileBackup)),
+		attachedFor(manager, &api.KvstoreBackup{}).Owns(&batchv1.Job{}).Complete(o.withScope(attached(o, api.Current, o.reconcileBackup))),
 		attachedFor(manager, &api.KvstoreRestore{}).Owns(&batchv1.Job{}).Complete(attached(o, api.Complete, o.reconcileRestore)),
 		attachedFor(manager, &api.KvstoreKeyspace{}).Complete(attached(o, api.Available, o.reconcileKeyspace)),
 		attachedFor(manager, &api.KvstoreMirror{}).Complete(attached(o, api.Current, o.reconcileMirror)))
@@ -211,7 +211,7 @@ func (o *operator) finish(ctx context.Context, before, after resourceObject, isB
 			continue // a new cluster has nothing yet
 		}
 		if now.Message != "" && !slices.Contains(reported, note) && (now.Reason != was.Reason || now.Message != was.Message && !isSummary) {
-			isWarning := now.Type == api.ActionNeeded || now.Reason == api.Failed || now.Reason == "Behind" || now.Reason == "Lost"
+			isWarning := now.Type == api.ActionNeeded || now.Reason == api.Failed || slices.Contains([]string{"Behind", "Lost", needsKey}, now.Reason)
 			o.record(ctx, after, isWarning, "Observe", note)
 			reported = append(reported, note)
 		}

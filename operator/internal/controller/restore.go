@@ -116,8 +116,8 @@ func (o *operator) planRestore(ctx context.Context, restore *api.KvstoreRestore,
 	if !cluster.Status.Is(api.Available) {
 		summary += fmt.Sprintf(". The cluster had reached at least revision %d", cluster.Status.Revision)
 	}
-	if from, names := restore.Spec.From, cluster.Status.Keyspaces; len(names) > 0 && !from.InPlace && (from.Backup == nil || !from.Backup.AllKeyspaces) {
-		summary += ". Without allKeyspaces or inPlace, these keyspaces are not restored, and stay on the old claims: " + strings.Join(names, ", ")
+	if from, names := restore.Spec.From, cluster.Status.Keyspaces; len(names) > 0 && !from.InPlace && (from.Backup == nil || from.Backup.Keyspace != "") {
+		summary += ". Unlike inPlace or a whole backup, this restores one keyspace. These stay on the old claims: " + strings.Join(names, ", ")
 	}
 	status.Set(api.Planned, true, api.Planned, summary)
 	switch restore.Spec.Confirm {
@@ -132,8 +132,13 @@ func (o *operator) planRestore(ctx context.Context, restore *api.KvstoreRestore,
 }
 
 func (o *operator) planFromBackup(ctx context.Context, restore *api.KvstoreRestore, cluster objects.Cluster) (string, error) {
-	from := restore.Spec.From.Backup
-	periods, err := o.listForRestore(ctx, restore, cluster, from.Location, cmp.Or(from.ClusterID, restore.Status.Replaces))
+	from := restore.Spec.From.Backup.InCluster(restore.Status.Replaces, cluster.Status.Keyspaces)
+	if from.AllKeyspaces && from.Revision != 0 {
+		err := errors.New("cannot restore a revision, because each keyspace has its own: use until, or set keyspace")
+		fail(&restore.Status, err.Error())
+		return "", err
+	}
+	periods, err := o.listForRestore(ctx, restore, cluster, from)
 	if err != nil {
 		return "", err
 	}
@@ -154,15 +159,17 @@ func (o *operator) planFromBackup(ctx context.Context, restore *api.KvstoreResto
 		return "", err
 	}
 	restore.Status.Source, restore.Status.BackupRevision = "backup", last.LastRevision
-	if from.AllKeyspaces {
+	if from.Keyspace == "" {
 		moment += " in all keyspaces of the backup"
+	} else {
+		moment += " in the keyspace " + string(from.Keyspace)
 	}
 	return "restores " + moment + "; " + span, nil
 }
 
 // listForRestore lets its Job expire. That refreshes the plan, and releases the backup's claim.
-func (o *operator) listForRestore(ctx context.Context, restore *api.KvstoreRestore, cluster objects.Cluster, at api.Location, id string) ([]api.Period, error) {
-	job := cluster.ListJob(restore, at, id, nil)
+func (o *operator) listForRestore(ctx context.Context, restore *api.KvstoreRestore, cluster objects.Cluster, from *api.BackupSource) ([]api.Period, error) {
+	job := cluster.ListJob(restore, from, nil)
 	job.Spec.TTLSecondsAfterFinished = new(int32(120))
 	return o.listPeriods(ctx, restore, cluster.Limits, job)
 }
@@ -197,7 +204,7 @@ func (o *operator) planFromSurvivors(ctx context.Context, restore *api.KvstoreRe
 		if backups[name].Status.ClusterID != status.Replaces {
 			continue
 		}
-		periods, err := o.listForRestore(ctx, restore, cluster, backups[name].Spec.To, status.Replaces)
+		periods, err := o.listForRestore(ctx, restore, cluster, &api.BackupSource{Location: backups[name].Spec.To, ClusterID: status.Replaces})
 		if err != nil { // the same disaster may have struck the backup
 			return fmt.Sprintf("%s; not compared with the backup %s yet (%v)", summary, name, err), nil
 		}

@@ -14,7 +14,7 @@ import (
 func sharesFiles(a, b api.BackupSpec) bool {
 	isSamePlace := a.To.ClaimName == b.To.ClaimName && (a.To.Rclone == nil ||
 		strings.TrimRight(a.To.Rclone.Path, "/") == strings.TrimRight(b.To.Rclone.Path, "/") && a.To.Rclone.SecretName == b.To.Rclone.SecretName)
-	return isSamePlace && a.Cluster == b.Cluster && (a.Keyspace == b.Keyspace || a.AllKeyspaces || b.AllKeyspaces)
+	return isSamePlace && a.Cluster == b.Cluster && (a.Keyspace == b.Keyspace || a.OnlyKeyspace() == "" || b.OnlyKeyspace() == "")
 }
 
 // retention returns the rules that keep what any backup with the same files keeps, and the names of the others.

@@ -47,6 +47,20 @@ func (c Cluster) backupPod(verb string, at api.Location, key api.Name, readOnly 
 	return p
 }
 
+// selectKeyspace names all keyspaces explicitly, because the client of an older image would take only default.
+func (p *pod) selectKeyspace(only api.KeyspaceName) {
+	if p.flag("all-keyspaces", only == ""); only != "" {
+		p.env("KVSTORE_KEYSPACE", string(only))
+	}
+}
+
+// allowPlaintext sets a variable, because the client of an older image would refuse the flag.
+func (p *pod) allowPlaintext(isAllowed bool) {
+	if isAllowed {
+		p.env("KVSTORE_ALLOW_PLAINTEXT", "true")
+	}
+}
+
 // agent restarts when its Secrets change, because the client reads them only once.
 func (c Cluster) agent(owner client.Object, component string, p *pod, secrets ...*corev1.Secret) *appsv1.Deployment {
 	name := owner.GetName() + "-" + component
@@ -71,14 +85,12 @@ func (c Cluster) BackupAgent(backup *api.KvstoreBackup, keep string, user *corev
 	p := c.backupPod("run", spec.To, spec.KeySecretName, false)
 	p.env("KVSTORE_SERVER", c.URL())
 	p.env("KVSTORE_TLS", p.mountUser("user", c.SecretName(Backup)))
-	if spec.Keyspace != "default" {
-		p.env("KVSTORE_KEYSPACE", string(spec.Keyspace))
-	}
 	p.flag("name", backup.Name)
 	p.flag("base", spec.Base)
 	p.flag("changes", spec.Changes)
 	p.flag("keep", keep)
-	p.flag("all-keyspaces", spec.AllKeyspaces)
+	p.selectKeyspace(spec.OnlyKeyspace())
+	p.allowPlaintext(spec.AllowPlaintext)
 	if spec.Replaces != "" {
 		p.env("KVSTORE_BACKUP_REPLACES", spec.Replaces) // an older client would refuse the flag
 	}
@@ -98,10 +110,10 @@ func (c Cluster) BackupClaim(backup *api.KvstoreBackup) *corev1.PersistentVolume
 func (c Cluster) VerifyJob(backup *api.KvstoreBackup) *batchv1.CronJob {
 	p := c.backupPod("verify", backup.Spec.To, backup.Spec.KeySecretName, false)
 	p.main.Args = append(p.main.Args, "--restore", "--cluster="+backup.Status.ClusterID)
+	p.selectKeyspace(backup.Spec.OnlyKeyspace())
 	// The label ties a result to what was verified.
 	subject := []any{backup.UID, backup.Spec.To, backup.Spec.KeySecretName, backup.Status.ClusterID}
-	if backup.Spec.AllKeyspaces {
-		p.flag("all-keyspaces", true)
+	if backup.Spec.OnlyKeyspace() == "" {
 		subject = append(subject, true)
 	}
 	metadata := metav1.ObjectMeta{Labels: c.Selector("verify")}
@@ -113,9 +125,10 @@ func (c Cluster) VerifyJob(backup *api.KvstoreBackup) *batchv1.CronJob {
 }
 
 // ListJob leaves the periods of a backup in its termination message. Another salt runs it again.
-func (c Cluster) ListJob(owner client.Object, at api.Location, clusterID string, salt any) *batchv1.Job {
-	p := c.backupPod("list", at, "", true)
-	p.flag("cluster", clusterID)
+func (c Cluster) ListJob(owner client.Object, from *api.BackupSource, salt any) *batchv1.Job {
+	p := c.backupPod("list", from.Location, "", true)
+	p.flag("cluster", from.ClusterID)
+	p.flag("keyspace", from.Keyspace)
 	p.flag("periods-file", corev1.TerminationMessagePathDefault)
 	return c.job(owner, p, salt)
 }
@@ -137,5 +150,6 @@ func (c Cluster) MirrorAgent(mirror *api.KvstoreMirror, root, source *corev1.Sec
 	if from.TLSSecretName != "" {
 		p.flag("from-tls", p.mountUser("from", string(from.TLSSecretName)))
 	}
+	p.allowPlaintext(mirror.Spec.AllowPlaintext)
 	return c.agent(mirror, "mirror", p, root, source)
 }

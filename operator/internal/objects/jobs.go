@@ -50,7 +50,8 @@ func (c Cluster) RestoreJob(id Identity) *batchv1.Job {
 		p.flag("cluster", from.ClusterID)
 		p.flag("until", from.Until)
 		p.flag("revision", from.Revision)
-		p.flag("all-keyspaces", from.AllKeyspaces)
+		p.flag("keyspace", from.Keyspace)
+		p.flag("all-keyspaces", from.AllKeyspaces || len(from.SkipKeyspaces) > 0)
 		for _, name := range from.SkipKeyspaces {
 			p.flag("skip-keyspace", name)
 		}

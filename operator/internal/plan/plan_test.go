@@ -139,6 +139,20 @@ func TestBackupIsStagedFirstAndThenFinal(t *testing.T) {
 	}
 }
 
+func TestRestoreInsistsOnAllKeyspaces(t *testing.T) {
+	for only, want := range map[api.KeyspaceName]string{
+		"": "--cluster=" + clusterID + " --all-keyspaces", "default": "--cluster=" + clusterID + " --keyspace=default", "events": "--keyspace=events",
+	} {
+		w := newWorld(t, 3)
+		w.Keyspaces = []kvstore.Keyspace{{Name: "events", Status: "ok"}}
+		w.confirm(clusterID, api.RestoreSource{Backup: &api.BackupSource{Location: fromBackup.Backup.Location, Keyspace: only}})
+		w.settle(t)
+		if got := strings.Join(w.RestoreJob(w.identity()).Spec.Template.Spec.Containers[0].Args, " "); !strings.HasPrefix(got, "backup restore "+want+" --data-dir") {
+			t.Errorf("keyspace %q: got %s", only, got)
+		}
+	}
+}
+
 func TestCorrectionReachesEveryStuckPod(t *testing.T) {
 	w := newWorld(t, 3)
 	for _, name := range []string{"kv-1", "kv-2"} {

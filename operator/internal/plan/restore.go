@@ -84,7 +84,7 @@ func (p *planner) beginRestore(restore *api.KvstoreRestore) bool {
 	case p.first((*member).holdsDeletedClaim) != nil:
 		obstacle = "it would stop a pod whose claim has been deleted"
 	case origin.Backup != nil:
-		origin.Backup.ClusterID = cmp.Or(origin.Backup.ClusterID, p.id.ClusterID)
+		origin.Backup = origin.Backup.InCluster(p.id.ClusterID, p.plan.Status.Keyspaces)
 	case !p.hasLostQuorum():
 		obstacle = "the quorum may have returned"
 	case len(survivors) == 0 || survivors[0].Name != restore.Status.Source:
@@ -156,8 +156,8 @@ func (p *planner) stageOrigin() bool {
 		return p.admitsJob(job, "the data is not restored") && p.do(Save, job, "Restoring", "restoring the data of %s into the claim %s", cmp.Or(id.Origin.Survivor, "the backup"), claim)
 	case outcome.Failed:
 		p.plan.Needs = nil // the restore's controller reads only the first
-		if id.Origin.Backup != nil && !id.Origin.Backup.AllKeyspaces && id.Origin.Backup.ClusterID == "" {
-			outcome.Message += ". A backup of all keyspaces needs restoreFrom.allKeyspaces"
+		if id.Origin.Backup != nil && id.Origin.Backup.AllKeyspaces {
+			outcome.Message += ". To restore less than all keyspaces, set keyspace or skipKeyspaces"
 		}
 		return p.need("RestoreFailed", "the Job %s: %s", job.Name, outcome.Message)
 	case outcome.Succeeded:

@@ -35,6 +35,10 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Current")].reason
       name: State
       type: string
+    - jsonPath: .status.scope
+      name: Scope
+      priority: 1
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -65,8 +69,10 @@ spec:
             description: BackupSpec describes a backup.
             properties:
               allKeyspaces:
-                description: Back up every keyspace with its settings, also future
-                  ones.
+                description: 'Overrides keyspace: default.'
+                type: boolean
+              allowPlaintext:
+                description: Back up an encrypted cluster without a key.
                 type: boolean
               base:
                 default: 6h
@@ -123,15 +129,11 @@ spec:
                 pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                 type: string
               keyspace:
-                default: default
-                description: KeyspaceName has up to 63 lower-case letters, digits
-                  and inner hyphens.
+                description: Back up only this keyspace. By default, the backup has
+                  all with their settings, also future ones.
                 maxLength: 63
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                 type: string
-                x-kubernetes-validations:
-                - message: cannot change
-                  rule: self == oldSelf
               replaces:
                 description: The name of an ended backup in the same location. Its
                   files are otherwise kept by its own rules.
@@ -201,8 +203,12 @@ spec:
               rule: '!has(self.claimSize) || has(self.to.claimName)'
             - fieldPath: .allKeyspaces
               message: cannot be combined with keyspace
-              rule: '!has(self.allKeyspaces) || !self.allKeyspaces || self.keyspace
-                == ''default'''
+              rule: '!has(self.allKeyspaces) || !self.allKeyspaces || !has(self.keyspace)
+                || self.keyspace == ''default'''
+            - fieldPath: .keyspace
+              message: cannot change, except between default and none
+              rule: '(has(self.keyspace) ? self.keyspace : ''default'') == (has(oldSelf.keyspace)
+                ? oldSelf.keyspace : ''default'')'
           status:
             default:
               observedGeneration: -1
@@ -298,6 +304,9 @@ spec:
                   - until
                   type: object
                 type: array
+              scope:
+                description: The keyspaces that are backed up, in words.
+                type: string
             type: object
         required:
         - spec

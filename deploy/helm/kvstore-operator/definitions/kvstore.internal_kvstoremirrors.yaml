@@ -64,6 +64,9 @@ spec:
           spec:
             description: MirrorSpec describes a standby.
             properties:
+              allowPlaintext:
+                description: Copy an encrypted cluster to one without encryption.
+                type: boolean
               cluster:
                 description: The KvstoreCluster, in the same namespace.
                 maxLength: 253

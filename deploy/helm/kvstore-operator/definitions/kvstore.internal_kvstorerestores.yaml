@@ -83,7 +83,8 @@ spec:
                       it is the newest.
                     properties:
                       allKeyspaces:
-                        description: Restore every keyspace, from a backup with allKeyspaces.
+                        description: Refuse a backup that has only one keyspace of
+                          its cluster.
                         type: boolean
                       claimName:
                         description: An existing PersistentVolumeClaim.
@@ -102,6 +103,12 @@ spec:
                         description: The Secret with the key of an encrypted backup.
                         maxLength: 253
                         pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                        type: string
+                      keyspace:
+                        description: Restore only this keyspace, as the new cluster's
+                          default. By default, all in the backup are restored.
+                        maxLength: 63
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                         type: string
                       rclone:
                         description: Rclone is a location in object storage.
@@ -164,9 +171,13 @@ spec:
                         has its own: use until'
                       rule: '!has(self.allKeyspaces) || !self.allKeyspaces || !has(self.revision)'
                     - fieldPath: .skipKeyspaces
-                      message: needs allKeyspaces
-                      rule: '!has(self.skipKeyspaces) || has(self.allKeyspaces) &&
-                        self.allKeyspaces'
+                      message: 'cannot be combined with revision, because each keyspace
+                        has its own: use until'
+                      rule: '!has(self.skipKeyspaces) || !has(self.revision)'
+                    - fieldPath: .keyspace
+                      message: cannot be combined with allKeyspaces or skipKeyspaces
+                      rule: '!has(self.keyspace) || !has(self.skipKeyspaces) && !(has(self.allKeyspaces)
+                        && self.allKeyspaces)'
                     - message: needs exactly one of claimName and rclone
                       rule: has(self.claimName) != has(self.rclone)
                   inPlace:

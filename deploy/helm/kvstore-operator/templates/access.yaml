@@ -18,6 +18,8 @@ rules:
   - {apiGroups: [kvstore.internal], resources: [{{ include "kvstore-operator.statuses" $ }}], verbs: [update]}
   # Clusters and pods are created only as dry runs.
   - {apiGroups: [kvstore.internal], resources: [kvstoreclusters], verbs: [create, patch]}
+  # To remove the keyspace that an earlier definition gave to every backup.
+  - {apiGroups: [kvstore.internal], resources: [kvstorebackups], verbs: [patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch, create, delete]}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
   - {apiGroups: [""], resources: [configmaps, persistentvolumeclaims, secrets, services], verbs: [get, list, watch, create, update, delete]}
