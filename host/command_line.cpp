@@ -55,9 +55,10 @@ constexpr Flag kFlags[] = {
     {"--plugin-dir", "KVSTORE_PLUGIN_DIR", "plugin_dir", "DIR",
      "Plugin directory (default ../lib/kvstore/plugins, relative to the executable)"},
     {"--salvage", "KVSTORE_SALVAGE", nullptr, "FILE",
-     "Save the keyspace default of this stopped node, with all writes in its log, then exit"},
+     "Save this stopped node with all writes in its log, then exit. Each keyspace but default goes "
+     "to FILE.NAME"},
     {"--salvage-keyspace", "KVSTORE_SALVAGE_KEYSPACE", nullptr, "NAME",
-     "With --salvage: save this keyspace instead"},
+     "With --salvage: save only this keyspace, to FILE"},
 };
 
 constexpr Flag kWithoutJournal = {
@@ -308,7 +309,7 @@ Status read_salvage_flags(const Settings& settings, SalvageRequest* out) {
                           : Status();
   if (keyspace->value.empty() || !settings.find(flag("--salvage")))
     return invalid("--salvage-keyspace needs a name, and --salvage FILE");
-  if (keyspace->value != "default") out->keyspace = keyspace->value;
+  out->keyspace = keyspace->value;
   return Status();
 }
 

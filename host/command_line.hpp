@@ -22,7 +22,7 @@ enum class Action {
 
 struct SalvageRequest {
   std::string file;
-  std::string keyspace;  // empty: `default`
+  std::string keyspace;  // empty: all
   bool skips_journal = false;
   bool accepts_damage = false;
 };

@@ -31,14 +31,6 @@ CLI::Option* add_all_keyspaces(CLI::App& command, Options& options, const std::s
   return command.add_flag("--all-keyspaces", options.all_keyspaces, help);
 }
 
-void add_token_dir(CLI::App& command, Options& options) {
-  command
-      .add_option("--token-dir", options.backup.token_dir,
-                  "Use the service key in DIR/NAME.token for the keyspace NAME, if that exists")
-      ->check(CLI::ExistingDirectory.description(""))
-      ->type_name("DIR");
-}
-
 void add_restore_options(CLI::App& command, Options& options) {
   add_all_keyspaces(command, options, "Restore every keyspace, even if KVSTORE_KEYSPACE is set")
       ->excludes("--as-keyspace");
@@ -47,10 +39,8 @@ void add_restore_options(CLI::App& command, Options& options) {
       ->allow_extra_args(false)
       ->excludes("--as-keyspace")
       ->type_name("NAME[,NAME]");
-  command
-      .add_flag("--allow-plaintext", options.allows_plaintext,
-                "Let nodes without encryption.key store the values of an encrypted backup")
-      ->envname("KVSTORE_ALLOW_PLAINTEXT");
+  add_allow_plaintext(command, options,
+                      "Let nodes without encryption.key store the values of an encrypted backup");
 }
 
 Status in_keyspace(const std::string& name, const Status& status) {
@@ -87,18 +77,6 @@ Status for_each_keyspace(const Options& options, const BackupSelection& selected
   if (problems.empty() || options.format != Format::kJson)
     print_result(options, io, report.document, report.text);
   return problems.empty() ? Status() : invalid(fmt::to_string(fmt::join(problems, "; ")));
-}
-
-Status for_each_backup(const Options& options, Io& io,
-                       FunctionRef<Status(BackupSource source, Io& io)> run) {
-  const Result<BackupSelection> selected = select_backup(options, io);
-  if (!selected) return selected.status();
-  return for_each_keyspace(options, *selected, io, [&](const auto& keyspace, Io& own) {
-    BackupSource source;
-    source.destination = backup::Destination::open(options.backup.destination).value();
-    source.catalog = selected->contents.of(keyspace.cluster);
-    return run(std::move(source), own);
-  });
 }
 
 Status restore_all_keyspaces(const Options& options, backup::Manifest manifest,

@@ -10,7 +10,6 @@
 namespace kvstore::cli {
 
 CLI::Option* add_all_keyspaces(CLI::App& command, Options& options, const std::string& help);
-void add_token_dir(CLI::App& command, Options& options);
 // Adds --all-keyspaces, --skip-keyspace and --allow-plaintext to a command that has --as-keyspace.
 void add_restore_options(CLI::App& command, Options& options);
 
@@ -31,9 +30,6 @@ struct KeyspaceReport {
 // failure, and finally names the keyspaces that failed.
 Status for_each_keyspace(const Options& options, const BackupSelection& selected, Io& io,
                          FunctionRef<Status(const backup::ManifestEntry& keyspace, Io& io)> run);
-// Likewise, for the result of select_backup().
-Status for_each_backup(const Options& options, Io& io,
-                       FunctionRef<Status(BackupSource source, Io& io)> run);
 
 // Writes the files of one keyspace into `dir`, completes `plan` for them, and reports the result.
 using PlaceKeyspace =

@@ -128,60 +128,38 @@ void print_contents(const backup::Contents& contents, Io& io) {
   if (count > kForeignFilesShown) io.out << "and " << count - kForeignFilesShown << " more\n";
 }
 
-// Falls back to the backups without a name, which `default` and earlier releases leave.
-// A folder with manifests is known to be of `default`.
-Status select_keyspace(const Options& options, std::vector<backup::Catalog>* clusters, Io& io) {
-  const std::string& name = options.keyspace;
-  const bool is_named = std::ranges::count(*clusters, name, &backup::Catalog::keyspace) > 0;
-  std::erase_if(*clusters, [&](const backup::Catalog& catalog) {
-    return catalog.keyspace != (is_named ? name : "") ||
-           (name != "default" && !catalog.manifests.empty());
-  });
-  if (is_named || clusters->empty() || name == "default") return Status();
-  const std::string unknown = "no backup here names the keyspace '" + name + "'";
-  if (options.command == "backup prune" && options.cluster.empty())
-    return invalid(unknown +
-                   ": correct --keyspace, or select a backup without a name by --cluster");
-  io.err << "Warning: " << unknown << ". Those without a name are used, but may be of 'default'.\n";
-  return Status();
-}
-
 // Lists the destination, and keeps only what fits --cluster and --keyspace.
-Result<backup::Contents> read_backups(const Options& options, backup::Destination& destination,
-                                      Io& io) {
+Result<backup::Contents> read_backups(const Options& options, backup::Destination& destination) {
   Result<backup::Contents> contents = backup::read_contents(destination);
   if (!contents) return contents;
-  std::erase_if(contents->clusters, [&](const backup::Catalog& catalog) {
-    return !options.cluster.empty() && catalog.cluster != options.cluster;
+  const std::string &cluster = options.cluster, &keyspace = options.keyspace;
+  std::erase_if(contents->clusters, [&](const backup::Catalog& one) {
+    return (!cluster.empty() && one.cluster != cluster) ||
+           (!keyspace.empty() && keyspace != (one.keyspace.empty() ? "default" : one.keyspace));
   });
-  if (!options.keyspace.empty() && !contents->clusters.empty()) {
-    const std::string found = cluster_text(contents->clusters.front());
-    if (Status s = select_keyspace(options, &contents->clusters, io); !s.ok()) return s;
-    if (contents->clusters.empty()) {
-      return Status(Code::kNotFound,
-                    fmt::format("{} has backups of cluster {}, which is not the keyspace '{}': "
-                                "check --keyspace and KVSTORE_KEYSPACE",
-                                destination.name(), found, options.keyspace));
-    }
-  }
   if (!contents->clusters.empty()) return contents;
-  return Status(
-      Code::kNotFound,
-      fmt::format("{} has no backups{}: name the destination of 'backup run'", destination.name(),
-                  options.cluster.empty() ? "" : " of cluster " + options.cluster));
+  return Status(Code::kNotFound,
+                fmt::format("{} has no backups{}{}: {}", destination.name(),
+                            keyspace.empty() ? "" : " of the keyspace '" + keyspace + "'",
+                            cluster.empty() ? "" : " of cluster " + cluster,
+                            keyspace.empty() ? "name the destination of 'backup run'"
+                                             : "correct or omit --keyspace and KVSTORE_KEYSPACE"));
 }
 
 int list_all_keyspaces(const Options& options, Io& io) {
+  const Result<BackupSelection> selected = select_backup(options, io);
+  const auto list = [&](const backup::ManifestEntry& keyspace, Io& own) -> Status {
+    const backup::Catalog catalog = selected->contents.of(keyspace.cluster);
+    if (catalog.bases.empty()) return catalog.newest_chain().status();
+    const backup::Period last = catalog.periods().back();
+    print_result(
+        options, own, catalog_document(catalog),
+        fmt::format("every moment from {} until {}\n", backup::time_text(last.first_time_ms),
+                    backup::time_text(last.last_time_ms)));
+    return Status();
+  };
   const Status listed =
-      for_each_backup(options, io, [&](const BackupSource& source, Io& own) -> Status {
-        if (source.catalog.bases.empty()) return source.catalog.newest_chain().status();
-        const backup::Period last = source.catalog.periods().back();
-        print_result(
-            options, own, catalog_document(source.catalog),
-            fmt::format("every moment from {} until {}\n", backup::time_text(last.first_time_ms),
-                        backup::time_text(last.last_time_ms)));
-        return Status();
-      });
+      selected ? for_each_keyspace(options, *selected, io, list) : selected.status();
   if (listed.code() == Code::kNotFound)
     return fail(options, io, {client::ErrorKind::kNotFound, "not_found", listed.message()});
   return listed.ok() ? kExitDone : fail_locally(options, io, listed.message());
@@ -208,7 +186,7 @@ int run_backup_list(const Options& options, client::Client&, Io& io) {
   if (options.all_keyspaces) return list_all_keyspaces(options, io);
   const auto destination = backup::Destination::open(options.backup.destination);
   if (!destination) return fail_locally(options, io, destination.status().message());
-  const Result<backup::Contents> contents = read_backups(options, **destination, io);
+  const Result<backup::Contents> contents = read_backups(options, **destination);
   if (contents.status().code() == Code::kNotFound) {
     return fail(options, io,
                 {client::ErrorKind::kNotFound, "not_found", contents.status().message()});
@@ -237,50 +215,12 @@ int run_backup_list(const Options& options, client::Client&, Io& io) {
   return missing->empty() ? kExitDone : kExitNotFound;
 }
 
-struct PrunedFolder {
-  std::string keyspace;
-  backup::Catalog catalog;
-};
-
-// Selects the current keyspaces of the only backup that fits --cluster.
-Result<std::vector<PrunedFolder>> select_folders(const Options& options,
-                                                 backup::Destination& destination, Io& io) {
-  const Result<backup::Contents> contents = options.keyspace.empty()
-                                                ? backup::read_contents(destination)
-                                                : read_backups(options, destination, io);
-  if (!contents) return contents.status();
-  std::vector<backup::Catalog> found = contents->clusters;
-  std::erase_if(found, [&](const backup::Catalog& one) {
-    return !options.cluster.empty() && one.cluster != options.cluster;
-  });
-  const auto is_part = [](const backup::Catalog& one) { return one.manifests.empty(); };
-  const bool is_whole = options.keyspace.empty() && !std::ranges::all_of(found, is_part);
-  if (is_whole) std::erase_if(found, is_part);
-  if (found.empty()) {
-    return invalid(fmt::format("{} has no backups{}: name the destination of 'backup run'",
-                               destination.name(),
-                               options.cluster.empty() ? "" : " of cluster " + options.cluster));
-  }
-  if (found.size() > 1) {
-    return invalid(fmt::format(
-        "{} has backups of {} clusters: find the id with 'backup list', and pass it with --cluster",
-        destination.name(), found.size()));
-  }
-  const backup::Catalog& first = found.front();
-  std::vector<PrunedFolder> folders{{first.keyspace.empty() ? "default" : first.keyspace, first}};
-  if (!is_whole) return folders;
-  const auto manifest = backup::read_manifest(destination, first, first.manifests.back());
-  if (!manifest) return manifest.status();
-  for (const backup::ManifestEntry& keyspace : std::span(*manifest).subspan(1))
-    folders.push_back({keyspace.name, contents->of(keyspace.cluster)});
-  return folders;
-}
-
 // Returns the backup whose retention --keep replaces.  Of several, only --name can select one.
-Result<std::string> pruned_backup(const Options& options, std::span<const PrunedFolder> folders) {
+Result<std::string> pruned_backup(const Options& options, const BackupSelection& selected) {
   std::set<std::string> names;
-  for (const PrunedFolder& folder : folders) {
-    for (const backup::OwnerFile& file : folder.catalog.owners) names.insert(file.owner);
+  for (const backup::ManifestEntry& keyspace : selected.keyspaces) {
+    const backup::Catalog catalog = selected.contents.of(keyspace.cluster);
+    for (const backup::OwnerFile& file : catalog.owners) names.insert(file.owner);
   }
   const std::string& given = options.backup.name;
   if (given.empty()) return names.size() == 1 ? *names.begin() : std::string();
@@ -289,57 +229,41 @@ Result<std::string> pruned_backup(const Options& options, std::span<const Pruned
                              fmt::join(names, ", ")));
 }
 
-// Returns the files that were removed, or that would be with --dry-run.
-Result<std::vector<backup::StoredFile>> prune_folder(const Options& options,
-                                                     backup::Destination& destination,
-                                                     const PrunedFolder& folder,
-                                                     const std::string& name, Io& io) {
-  const auto others = backup::read_owners(destination, folder.catalog, {name});
+Status prune_folder(const Options& options, backup::Destination& destination,
+                    const backup::Catalog& catalog, const std::string& name, Io& io) {
+  const auto others = backup::read_owners(destination, catalog, {name});
   if (!others) return others.status();
   for (const backup::Owner& other : *others) {
-    io.err << fmt::format("{0}: the backup '{1}' keeps {2}. To prune it, pass --name {1}.\n",
-                          folder.keyspace, other.name, other.kept_text());
+    io.err << fmt::format("The backup '{0}' keeps {1}. To prune it, pass --name {0}.\n", other.name,
+                          other.kept_text());
   }
-  auto files = backup::files_to_prune(folder.catalog, *backup::parse_retention(options.backup.keep),
-                                      *others);
-  if (options.backup.dry_run) return files;
-  if (Status s = backup::remove_files(destination, files); !s.ok()) return s;
-  return files;
+  const std::vector<backup::StoredFile> files =
+      backup::files_to_prune(catalog, *backup::parse_retention(options.backup.keep), *others);
+  const bool dry_run = options.backup.dry_run;
+  if (Status s = dry_run ? Status() : backup::remove_files(destination, files); !s.ok()) return s;
+  Json document{{"removed", !dry_run}, {"files", Json::array()}};
+  std::string text;
+  for (const backup::StoredFile& file : files) {
+    document["files"].push_back(file.path);
+    if (dry_run) text += escape(file.path) + '\n';
+  }
+  text += (dry_run ? "Would remove " : "OK removed ") + count_and_size(files, "file") + '\n';
+  print_result(options, io, document, text);
+  return Status();
 }
 
 Status run_backup_prune(const Options& options, Io& io) {
-  const auto destination = backup::Destination::open(options.backup.destination);
-  if (!destination) return destination.status();
-  const auto folders = select_folders(options, **destination, io);
-  if (!folders) return folders.status();
-  const Result<std::string> name = pruned_backup(options, *folders);
+  const Result<BackupSelection> selected = select_backup(options, io);
+  if (!selected) return selected.status();
+  const Result<std::string> name = pruned_backup(options, *selected);
   if (!name) return name.status();
-  const bool dry_run = options.backup.dry_run;
-  KeyspaceReport report;
-  std::vector<std::string> problems;
-  for (const PrunedFolder& folder : *folders) {
-    const auto files = prune_folder(options, **destination, folder, *name, io);
-    if (!files) {
-      problems.push_back(in_keyspace(folder.keyspace, files.status()).message());
-      continue;
-    }
-    Json document{{"removed", !dry_run}, {"files", Json::array()}};
-    std::string text;
-    for (const backup::StoredFile& file : *files) {
-      document["files"].push_back(file.path);
-      if (dry_run) text += escape(file.path) + '\n';
-    }
-    text += (dry_run ? "Would remove " : "OK removed ") + count_and_size(*files, "file") + '\n';
-    if (folders->size() > 1 || options.all_keyspaces) {
-      report.add(folder.keyspace, document, text);
-    } else {
-      report.document = std::move(document);
-      report.text = std::move(text);
-    }
-  }
-  if (problems.empty() || options.format != Format::kJson)
-    print_result(options, io, report.document, report.text);
-  return problems.empty() ? Status() : invalid(fmt::to_string(fmt::join(problems, "; ")));
+  const auto prune = [&](const backup::ManifestEntry& keyspace, Io& own) {
+    return prune_folder(options, *selected->destination, selected->contents.of(keyspace.cluster),
+                        *name, own);
+  };
+  return selected->keyspaces.size() == 1 && !options.all_keyspaces
+             ? prune(selected->keyspaces.front(), io)
+             : for_each_keyspace(options, *selected, io, prune);
 }
 
 int run_backup_run(const Options& options, client::Client&, Io& io) {
@@ -449,11 +373,13 @@ void add_backup_source(CLI::App& command, Options& options) {
   add_backup_destination(command, "--from", options);
 }
 
-void add_copy_options(CLI::App& command, Options& options) {
-  command
-      .add_flag("--allow-plaintext", options.allows_plaintext,
-                "Copy an encrypted cluster without --key-file")
+void add_allow_plaintext(CLI::App& command, Options& options, const std::string& help) {
+  command.add_flag("--allow-plaintext", options.allows_plaintext, help)
       ->envname("KVSTORE_ALLOW_PLAINTEXT");
+}
+
+void add_copy_options(CLI::App& command, Options& options) {
+  add_allow_plaintext(command, options, "Copy an encrypted cluster without --key-file");
   command
       .add_option("--token-dir", options.backup.token_dir,
                   "Use the service key in DIR/NAME.token for the keyspace NAME, if that exists")
@@ -480,38 +406,6 @@ Result<seal::KeyPtr> read_key_file(const Options& options) {
 
 std::string cluster_text(const backup::Catalog& catalog) {
   return catalog.cluster + (catalog.keyspace.empty() ? "" : " (keyspace " + catalog.keyspace + ")");
-}
-
-Result<BackupSource> open_backup(const Options& options, Io& io) {
-  auto destination = backup::Destination::open(options.backup.destination);
-  if (!destination) return destination.status();
-  Result<backup::Contents> contents = read_backups(options, **destination, io);
-  if (!contents) return contents.status();
-  std::ranges::sort(contents->clusters, std::greater(), [](const backup::Catalog& catalog) {
-    return catalog.bases.empty() ? 0 : catalog.bases.back().time_ms;
-  });
-  const auto has_manifests = [](const backup::Catalog& one) { return !one.manifests.empty(); };
-  if (options.keyspace.empty() && std::ranges::any_of(contents->clusters, has_manifests)) {
-    if (options.command != "backup export" && options.command != "backup deletions") {
-      io.err << "This is a backup of all keyspaces. To restore, verify or prune them all, pass "
-                "--all-keyspaces.\n";
-    } else if (contents->clusters.size() > 1) {
-      return invalid((*destination)->name() +
-                     " has a backup of all keyspaces: name one with --keyspace");
-    }
-  }
-  if (contents->clusters.size() > 1 && options.command != "backup verify") {
-    return invalid(
-        fmt::format("{} has backups of {} clusters: find the id with 'backup list', and pass it "
-                    "with --cluster{}",
-                    (*destination)->name(), contents->clusters.size(),
-                    contents->clusters[0].keyspace != contents->clusters[1].keyspace
-                        ? ", or name the --keyspace"
-                        : ""));
-  }
-  BackupSource source{std::move(*destination), std::move(contents->clusters.front()), {}};
-  source.skipped.assign(std::next(contents->clusters.begin()), contents->clusters.end());
-  return source;
 }
 
 void add_backup_commands(CLI::App& app, Options& options) {

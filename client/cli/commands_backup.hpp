@@ -1,8 +1,6 @@
 // Options and functions that the backup commands share.
 #pragma once
 
-#include <memory>
-
 #include "backup/store.hpp"
 #include "command.hpp"
 
@@ -13,22 +11,12 @@ void add_backup_source(CLI::App& command, Options& options);
 // Adds --key-file, which sets options.key_file.  `subject` begins its help.
 void add_backup_key(CLI::App& command, Options& options,
                     const std::string& subject = "The backups are");
+void add_allow_plaintext(CLI::App& command, Options& options, const std::string& help);
 // Adds --allow-plaintext, and --token-dir, to a command that copies a cluster.
 void add_copy_options(CLI::App& command, Options& options);
 
 // Returns null without --key-file.
 Result<seal::KeyPtr> read_key_file(const Options& options);
-
-struct BackupSource {
-  std::unique_ptr<backup::Destination> destination;
-  backup::Catalog catalog;
-  std::vector<backup::Catalog> skipped;
-};
-
-// Lists --from, and selects the only cluster that fits --cluster and --keyspace.  NOT_FOUND if it
-// has no backups.  Of several clusters, `backup verify` gets the one with the newest base,
-// so that its timer follows the agent to a restored cluster.
-Result<BackupSource> open_backup(const Options& options, Io& io);
 
 // Returns the cluster id, followed by the keyspace if it is known.
 std::string cluster_text(const backup::Catalog& catalog);

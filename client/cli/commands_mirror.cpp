@@ -124,6 +124,7 @@ int run_mirror_run(const Options& options, client::Client&, Io& io) {
   const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return fail_locally(options, io, key.status().message());
   from->etcd->keep = {options.output, *key, options.allows_plaintext};
+  from->etcd->allows_open_standby = given.allows_open_standby;
   from->etcd->log = log;
   EventLoop signals;
   const auto must_stop = [&signals] {
@@ -132,7 +133,7 @@ int run_mirror_run(const Options& options, client::Client&, Io& io) {
   };
   const mirror::Failure failed =
       mirror::run_mirror({*from, *to, given.prefixes, options.force, given.metrics_address,
-                          given.allows_open_raft_port},
+                          given.allows_open_raft_port, given.allows_open_standby},
                          log, must_stop);
   return failed ? fail(options, io, *failed) : kExitDone;
 }
@@ -336,9 +337,10 @@ void add_mirror_commands(CLI::App& app, Options& options) {
                "Delete the target's data if it is not a copy of the source");
   run.add_flag("--allow-open-raft-port", given.allows_open_raft_port,
                "Turn auth on at the target even if its Raft port does not require TLS");
-  run.add_flag("--allow-plaintext", options.allows_plaintext,
-               "Copy an encrypted cluster to a standby or to --keep-dir without encryption")
-      ->envname("KVSTORE_ALLOW_PLAINTEXT");
+  run.add_flag("--allow-open-standby", given.allows_open_standby,
+               "Copy prefixes of a source with auth to a target without it");
+  add_allow_plaintext(run, options,
+                      "Copy an encrypted cluster to a standby or to --keep-dir without encryption");
   run.add_option("--metrics", given.metrics_address, "Serve /metrics for Prometheus here")
       ->type_name("HOST:PORT");
   run.add_option("--keep-dir", options.output,
@@ -362,8 +364,8 @@ void add_mirror_commands(CLI::App& app, Options& options) {
   CLI::App& planned = add_mirror_command(group, options, "switch", run_mirror_switch,
                                          "Make the standby the primary, and lose nothing");
   add_source_and_standby(planned, given);
-  planned.add_flag("--allow-plaintext", options.allows_plaintext,
-                   "Switch from an encrypted cluster to one without encryption");
+  add_allow_plaintext(planned, options,
+                      "Switch from an encrypted cluster to one without encryption");
   add_duration(planned, "--wait", given.wait, 0ms, 24h,
                "How long to wait for etcd's writers and lease holders to stop")
       ->default_str("1m")
@@ -390,8 +392,8 @@ void add_mirror_commands(CLI::App& app, Options& options) {
       ->type_name("URL[,URL]");
   rejoin.add_flag("--force", options.force,
                   "Undo a promotion, or accept a detached or unrelated cluster");
-  rejoin.add_flag(
-      "--allow-plaintext", options.allows_plaintext,
+  add_allow_plaintext(
+      rejoin, options,
       "Save the lost writes of an encrypted cluster, although the file is not encrypted");
   rejoin
       .add_option("--output", options.output,

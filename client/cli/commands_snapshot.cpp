@@ -198,8 +198,8 @@ void add_convert_options(CLI::App& convert, Options& options) {
                   "on and root's password was set in kvstore")
       ->type_name("PATH");
   convert.add_flag("--force", options.force, "Overwrite an existing file");
-  convert.add_flag("--allow-plaintext", options.allows_plaintext,
-                   "Convert an encrypted FILE, although etcd has no encryption");
+  add_allow_plaintext(convert, options,
+                      "Convert an encrypted FILE, although etcd has no encryption");
   convert.callback([&options] {
     require(!options.output.empty(), "OUTPUT is empty");
     require(options.output != "-" || options.format != Format::kJson,
@@ -253,6 +253,10 @@ void add_snapshot_commands(CLI::App& app, Options& options) {
                                   "Convert a snapshot file for etcdutl snapshot restore (offline)");
   add_source(convert);
   add_convert_options(convert, options);
+  for (CLI::App* command : {&restore, &convert}) {
+    command->add_flag("--allow-outdated", options.restore.allows_outdated,
+                      "Accept a database of etcd without its write-ahead log");
+  }
 }
 
 }  // namespace kvstore::cli

@@ -34,7 +34,7 @@ class Undo {
 
   int run() {
     if (const auto error = find_revisions()) return fail(options_, io_, *error);
-    auto file = tools::ScratchFile::create();
+    auto file = tools::ScratchFile::create_encrypted();
     if (!file) return fail_locally(options_, io_, file.status().message());
     UndoPlan plan(client_, std::move(*file), to_, from_);
     if (const auto error =

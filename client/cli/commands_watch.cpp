@@ -76,7 +76,7 @@ std::vector<std::string> variables_of(const client::Change& change) {
 // Runs the user's command for one change, and returns its exit code.
 int run_for_change(const Options& options, const client::Change& change, client::Client& client,
                    Io& io) {
-  auto input = tools::ScratchFile::create();
+  auto input = tools::ScratchFile::create_in_memory();
   if (!input) return fail_locally(options, io, input.status().message());
   if (const auto error = append_value(client, change.item, change.revision, &*input))
     return fail(options, io, *error);

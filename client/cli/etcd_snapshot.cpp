@@ -24,9 +24,11 @@ Result<etcd::State> load_etcd_file(const Options& options, const SnapshotInput& 
   if (!file) return file.status();
   if (!file->is_snapshot() && source.etcd_wal()) {
     if (Status s = etcd::check_wal(*file, *source.etcd_wal()); !s.ok()) return s;
-  } else if (!file->is_snapshot()) {
-    io.err << "kvstore-client: warning: this database is without its data directory, so it lacks "
-              "the newest writes if etcd was killed\n";
+  } else if (!file->is_snapshot() && options.command != "snapshot status" &&
+             !options.restore.allows_outdated) {
+    return invalid(
+        "without its write-ahead log, a database lacks the newest writes of an etcd that was "
+        "killed: name its data directory, or pass --allow-outdated");
   }
   Progress progress(io, options.title());
   progress.set_total(0, "steps");

@@ -24,7 +24,7 @@ is interrupted.
 )"},
     {"watch", R"(
 The command runs for each change, in order and without a shell.  To run it for all keys, pass
---prefix "".  Its input waits in a nameless file in TMPDIR.  KVSTORE_WATCH_KEY is empty if
+--prefix "".  Its input waits in memory.  KVSTORE_WATCH_KEY is empty if
 the key contains a null byte.  If the watch is killed, the command gets SIGTERM, and must
 stop its own children.  After a failure, the watch prints the revision to resume from.
 )"},
@@ -37,7 +37,7 @@ terminal; elsewhere it needs --yes.  A key that changes after the preview is rep
 left alone, and the exit code is then 1.
 
 Each transaction changes up to 128 keys and 512 KiB.  After an interruption, repeat the
-command with the same revision.  The old values wait in an unencrypted file in TMPDIR.
+command with the same revision.  The old values wait in an encrypted file in TMPDIR.
 
 A key gets its lease back, or its TTL, which starts again.  A key is skipped if it has
 expired since, or if its lease has ended or is another user's.  So is any key that may be a
@@ -55,7 +55,8 @@ code is 1 if there are no keys.
     {"import", R"(
 Further inputs: the entries of export as one array (jq -s), or with "text" in place of
 "value"; the response to etcd's POST /v3/kv/range; with --exclude-prefix for the keys of
-sessions, consul kv export.
+sessions, consul kv export.  A line of 'backup export' goes to the keyspace that it names, unless
+--keyspace names another.
 
 The whole input is checked before the first key is written.  An error names the entry and its
 byte offset.  Input from a pipe is first copied to TMPDIR.  If that fails, or above 1 GiB,
@@ -156,10 +157,11 @@ replicas of all keyspaces are lost, and 'data-dir prune' deletes them only with 
 )"},
     {"keyspace create", R"(
 A name has up to 63 lower-case letters, digits and inner hyphens.  The first of --nodes is the
-preferred leader.  The limits of the history imply --history-keep recent.
+preferred leader.  The limits of the history imply --history-keep recent.  A keyspace that lacks
+nodes is degraded, and gets its other replicas when they join.
 
 With --restore-on, the keyspace gets the backup that --as-keyspace has put on that node, with
-its users and service keys but not its settings.  Its revision jumps.  For an encrypted backup,
+its users, service keys and settings.  Its revision jumps.  For an encrypted backup,
 first restart that node with encryption.restore_key; it then refuses unencrypted ones.  The
 restore fails before it reaches the disk reserve, and a restart of the node repeats it.  After
 a failure, 'keyspace get' says why, and 'keyspace recover --restore-on' tries again.
@@ -169,7 +171,7 @@ To leave until_compacted, pass --history-keep recent as well as any new limits.
 )"},
     {"keyspace list", R"(
 A keyspace is moving while a replica joins or leaves.  It is degraded if a replica is
-unreachable or lost, or if the replicas differ.  It is unavailable if it has no leader.
+missing, unreachable or lost, or if the replicas differ.  It is unavailable if it has no leader.
 
 LAST BACKUP is up to 20 s late.  It is none if no agent is storing files, or if the quota
 leaves no room for the agent's status key.
@@ -182,9 +184,9 @@ A new keyspace of the same name starts at revision 1, with another cluster id.  
 clients do not continue in it, but a client of etcd that was disconnected does.  Restart
 programs that remember a revision.
 
-If a majority of the replicas is cut off, it keeps serving and loses those writes later.  A
-warning names the nodes to stop.  The last writes may stay in each node's folder journal
-indefinitely: use encryption at rest if that matters.
+It is refused while a majority of the replicas does not respond, because they could go on
+accepting writes.  The last writes may stay in each node's folder journal indefinitely: use
+encryption at rest if that matters.
 )"},
     {"keyspace move", R"(
 The new replica catches up before the old one is removed.  Each node sends one copy at a time,
@@ -207,7 +209,7 @@ The command copies a survivor, which needs disk space for a second copy.  It kee
 settings, users and leases, and every write that reached that survivor, even one that timed
 out.  A backup may be newer if the survivors were down or still joining.  The history is
 discarded, the revision jumps, and the keyspace gets a new cluster id: restart its clients,
-backup agents and mirrors.  With too few nodes, it gets fewer replicas.
+backup agents and mirrors.
 
 The survivors keep their files until the copy works.  If it fails, repeat the command, or
 choose another with --from.  A lost folder that comes back later is deleted.  --force is needed
@@ -229,15 +231,14 @@ status, restore and convert also read a snapshot of etcd 3.4 to 3.7, and the dat
 member/snap/db of a stopped member, unless its write-ahead log has further writes.
 )"},
     {"snapshot save", R"(
-The file is verified and synced, and appears only when it is complete.  It is encrypted only
-with --key-file, even if the nodes' data is.  --timeout limits the first wait and each stall,
-not the whole download.  If --all-keyspaces cannot read one, it names it and writes no file.
+The file is verified and synced, and appears only when it is complete.  --timeout limits the first
+wait and each stall, not the whole download.  If a keyspace cannot be read, the command saves the
+others and fails.  It then replaces no file, but writes FILE.partial.
 )"},
     {"snapshot restore", R"(
 The whole file is verified before the directory changes.  The server then creates the cluster
 from restore.snapshot and restore.json, and removes them.  With --key-file they stay
-encrypted, so give the server encryption.restore_key.  Set encryption.key too, so that it
-writes no plaintext.  To restore the same file a second time, pass a larger --revision-gap.
+encrypted, so give the server encryption.restore_key, and encryption.key for its own files.
 
 A file of etcd keeps its keys, history, revisions, leases, users, roles and passwords, and auth
 stays on.  Its history needs --keep-revisions.  --key-file does not encrypt the temporary files.
@@ -248,30 +249,26 @@ temporary files are encrypted.
 )"},
     {"backup", R"(
 Only run needs a server.  KVSTORE_BACKUP, KVSTORE_BACKUP_KEEP and KVSTORE_BACKUP_KEY_FILE
-replace the location, --keep and --key-file.  KVSTORE_BACKUP_ALL_KEYSPACES=true sets
---all-keyspaces for run and verify.
+replace the location, --keep and --key-file.
 
-If the location has several backups, select one with --keyspace, or with the id that list shows
-as --cluster.  A backup knows the name of its keyspace only if its agent had --keyspace or
---all-keyspaces.  If no backup has the name, --keyspace selects one without a name, except in
-prune.
+The commands use the newest backup in the location, with all its keyspaces.  --keyspace selects one
+of them, and --cluster another backup, by the id that list shows.
 )"},
     {"backup run", R"(
-The agent logs to standard error, and repeats failed attempts.  It exits if it lacks a
-permission, if its credential is invalid, or if it cannot use the destination at its start.
+The agent logs to standard error, and repeats failed attempts.  It exits if no keyspace accepts
+its credential, or if it cannot use the destination at its start.
 
 After SIGINT or SIGTERM, it stores the remaining changes.  It also takes a base if users, roles
 or namespaces have changed since the last one, or if a base is still due after its start or a
 gap.  It exits with an error if either fails.
 
-Each file is completed in TMPDIR, which needs room for one base and about 100 MiB.  With
---all-keyspaces, it needs room for two bases and up to 100 MiB for each busy keyspace.  With a
-key, it holds no plaintext.  --metrics has neither TLS nor authentication.
+Each file is completed in TMPDIR, which needs room for two bases and up to 100 MiB for each
+busy keyspace.  With a key, it holds no plaintext.  --metrics has neither TLS nor authentication.
 )"},
     {"backup list", R"(
 A healthy backup has one period that ends a few seconds ago, or up to 5 minutes ago if no keys
-change.  After pruning, older bases appear as single moments.  The exit code is 1 if there are
-no backups.
+change.  After pruning, older bases appear as single moments.  The exit code is 1 if a
+keyspace has no backup.
 )"},
     {"backup prune", R"(
 A file stays if any part of --keep keeps it.  last=N keeps the newest N bases, by default 1, and
@@ -279,15 +276,15 @@ every moment since the oldest of them.  hours=N keeps every moment since N hours
 base.  daily, weekly and monthly keep the last base of each of the latest N such periods (UTC)
 that have one.  Prefer hours to last, because restarts and changes of users add bases.
 
-The newest verified base and its verified changes always stay, and so do files that are not part
-of a backup.  Unlike an agent, this command ignores the --keep of other backups in the location.
+The newest verified base and its verified changes always stay, and so do files that another
+backup in the location keeps, or that are not part of a backup.
 )"},
     {"backup verify", R"(
 --restore needs kvstore-server, and room for twice the data in TMPDIR.  The temporary server
 listens on loopback, requires a random password, and encrypts its data with a key that is never
-stored.  Without --keyspace or --all-keyspaces, only the newest backup in the location is checked.
+stored.
 
---all-keyspaces also fails if the backup of a keyspace ends more than 10 minutes before the
+The command also fails if the backup of a keyspace ends more than 10 minutes before the
 newest one.  A healthy backup lags that much only if --changes exceeds 5 minutes, or on the
 standby of an idle source.
 )"},
@@ -298,15 +295,14 @@ so use --revision to be exact.  If the moment lies in a gap, or needs a damaged 
 the command exits with 5 and names the nearest possible ones.  A damaged base is replaced by an
 older one whose changes reach the moment.
 
-The command prints the time of the restored users, roles, service keys and namespaces, and warns
-if changes of them may be missing.  It omits the number of keys if the names of the changed ones
-exceed 128 MiB.  The revision gap counts from the newest revision of any cluster in the location.
+Users, roles and service keys are those of the moment, without the access that was revoked later
+in the backup.  The command omits the number of keys if the names of the changed ones exceed
+128 MiB.  The revision gap counts from the newest revision of any cluster in the location.
 
---all-keyspaces takes no --revision.  With --until, it restores the keyspaces that existed then
-by the agent's clock, each at its newest moment that is not later.  For daily or weekly bases,
-choose a time after the last of them.  A warning names each keyspace whose backup ends earlier,
-and each omitted one that has a later backup.  A keyspace without a usable backup is an error
-unless --skip-keyspace names it.
+--revision needs a single keyspace.  --until restores the keyspaces that existed then by the
+agent's clock, each at its newest moment that is not later.  For daily or weekly bases, choose a
+time after the last of them.  A keyspace without a usable backup is an error unless --skip-keyspace
+names it.
 )"},
     {"backup export", R"(
 It selects a moment as 'backup restore' does, and checks all files before it prints the first

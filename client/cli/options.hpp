@@ -105,11 +105,11 @@ struct MirrorSideOptions {
 struct MirrorOptions {
   MirrorSideOptions from, to;
   std::vector<std::string> prefixes;
-  std::string metrics_address;                               // empty: none
-  std::chrono::milliseconds wait = std::chrono::minutes(1);  // switch
-  bool detaches = false, is_confirmed = false;               // promote
-  bool allows_open_raft_port = false;                        // run
-  std::vector<std::string> more_targets;                     // rejoin: each is a list of servers
+  std::string metrics_address;                                      // empty: none
+  std::chrono::milliseconds wait = std::chrono::minutes(1);         // switch
+  bool detaches = false, is_confirmed = false;                      // promote
+  bool allows_open_raft_port = false, allows_open_standby = false;  // run
+  std::vector<std::string> more_targets;  // rejoin: each is a list of servers
 };
 
 struct Options {

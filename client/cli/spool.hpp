@@ -1,17 +1,15 @@
-// Copies a stream to a temporary file, so that it can be read twice.  The stream may come from an
-// encrypted backup, so the file is encrypted with a key that is never stored.
+// Copies a stream to a temporary file, so that it can be read twice.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <istream>
 #include <optional>
 #include <streambuf>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "common/scratch_file.hpp"
-#include "seal/sealed_file.hpp"
 
 namespace kvstore::cli {
 
@@ -22,31 +20,30 @@ class Spool final : public std::streambuf {
 
   // Copies the whole source.  After an error, all bytes can still be read, but only once.
   Status fill(uint64_t bytes_max) {
-    auto file = tools::ScratchFile::create();
+    auto file = tools::ScratchFile::create_encrypted();
     if (!file) return file.status();
     file_.emplace(std::move(*file));
     for (read_source(); !unstored_.empty(); read_source()) {
       if (bytes_ + unstored_.size() > bytes_max)
         return invalid("it has more than " + std::to_string(bytes_max) +
                        " bytes and is not a file");
-      seal::FileWriter encrypter(key_);
-      std::string sealed(encrypter.feed(unstored_));
-      sealed += encrypter.finish();
-      if (Status status = file_->append(sealed); !status.ok()) return status;
-      ends_.push_back(file_->bytes());
+      if (Status status = file_->append(unstored_); !status.ok()) return status;
       bytes_ += unstored_.size();
     }
     return Status();
   }
 
   // Requires that fill() has succeeded, and that all bytes have been read.
-  void rewind() { next_ = 0; }
+  void rewind() { offset_ = 0; }
   uint64_t bytes() const { return bytes_; }
 
  protected:
   int_type underflow() override {
-    if (next_ < ends_.size()) {
-      if (!read_piece(next_++)) throw std::ios::failure("cannot read the temporary file");
+    if (offset_ < bytes_) {
+      piece_.resize(std::min<uint64_t>(tools::kPieceBytes, bytes_ - offset_));
+      if (!file_->read(offset_, piece_.data(), piece_.size()))
+        throw std::ios::failure("cannot read the temporary file");
+      offset_ += piece_.size();
     } else {
       if (unstored_.empty()) read_source();
       piece_ = std::exchange(unstored_, {});
@@ -57,19 +54,6 @@ class Spool final : public std::streambuf {
   }
 
  private:
-  bool read_piece(size_t number) {
-    const uint64_t begin = number == 0 ? 0 : ends_[number - 1];
-    std::string sealed(ends_[number] - begin, '\0');
-    piece_.clear();
-    const auto append = [this](Bytes plaintext) {
-      piece_ += plaintext;
-      return Status();
-    };
-    seal::FileReader decrypter(key_, "");
-    return file_->read(begin, sealed.data(), sealed.size()) &&
-           decrypter.feed(sealed, append).ok() && decrypter.finish(append).ok();
-  }
-
   void read_source() {
     unstored_.resize(tools::kPieceBytes);
     source_.read(unstored_.data(), tools::kPieceBytes);
@@ -78,11 +62,8 @@ class Spool final : public std::streambuf {
 
   std::istream& source_;
   std::optional<tools::ScratchFile> file_;
-  const seal::KeyPtr key_ = seal::Key::random();
-  std::vector<uint64_t> ends_;  // of the pieces in the file, which are sealed separately
-  size_t next_ = 0;             // the piece to read
-  uint64_t bytes_ = 0;          // of their plaintext
-  std::string unstored_;        // the bytes that follow those in the file
+  uint64_t bytes_ = 0, offset_ = 0;  // of the file
+  std::string unstored_;             // the bytes that follow those in the file
   std::string piece_;
 };
 

@@ -188,7 +188,7 @@ void Controller::describe(nlohmann::ordered_json* status) const {
   // The keyspaces can outlive the quorum of `default`, and must then still be found for a snapshot.
   if (ctx_.raft().leader()) return;
   for (const Keyspace& keyspace : catalog_->keyspaces) {
-    nlohmann::ordered_json settings{{"replicas", keyspace.staying()}};
+    nlohmann::ordered_json settings{{"replicas", keyspace.grows ? 0 : keyspace.wanted_among(0)}};
     describe_settings(keyspace, &settings);
     (*status)["known_keyspaces"].push_back({{"name", keyspace.name},
                                             {"cluster_id", cluster_id_text(keyspace.cluster)},

@@ -432,10 +432,9 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
   warn_of_own_host(*tls, &config);
   for (const std::string& warning : config.warnings) KVS_LOG(kWarn, "config", "{}", warning);
   if (line.action == Action::kSalvage) {
-    status = salvage(std::move(*options), line.salvage);
-    if (!status.ok()) return report_error(status.message(), exit_code_of(status, line));
-    print_result("saved " + line.salvage.file);
-    return 0;
+    status = salvage(*options, line.salvage,
+                     [](const std::string& file) { print_result("saved " + file); });
+    return status.ok() ? 0 : report_error(status.message(), exit_code_of(status, line));
   }
   if (!opens_data) return report_check(config, *options, changes);
   node::runtime::AuditLog audit(make_audit_options(config), metrics->table());
@@ -510,6 +509,10 @@ int run_daemon(const std::vector<std::string>& arguments, const Program& which) 
   signal(SIGPIPE, SIG_IGN);
   Result<CommandLine> line = read_command_line(arguments);
   if (!line) return report_error(line.status().message(), kExitUsage);
+  if (line->action == Action::kCheckConfig) {
+    for (const std::string& step : upgrade_steps(line->config.data_dir))
+      report_error("upgrade step: " + step, 0);
+  }
   if (line->action != Action::kExit)
     return refuses_unsafe_settings(&*line) ? kExitUsage : run(*line, arguments);
   std::fputs(line->output.c_str(), stdout);

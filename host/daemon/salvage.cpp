@@ -7,6 +7,7 @@
 
 #include <boost/algorithm/string/replace.hpp>
 #include <fcntl.h>
+#include <fmt/format.h>
 #include <sys/file.h>
 #include <unistd.h>
 
@@ -55,11 +56,7 @@ void copy_tree(const fs::path& from, const fs::path& to) {
 
 void copy_replicas(const fs::path& from, const fs::path& to, const std::string& keyspace) {
   for (const fs::directory_entry& replica : fs::directory_iterator(from)) {
-    const std::string name = replica.path().stem();
-    if (name == keyspace) copy_tree(replica, to / replica.path().filename());
-    if (keyspace.empty())
-      KVS_LOG(kWarn, "server",
-              "the snapshot omits the keyspace {0}: save it with --salvage-keyspace {0}", name);
+    if (replica.path().stem() == keyspace) copy_tree(replica, to / replica.path().filename());
   }
 }
 
@@ -134,9 +131,8 @@ Status salvage_in(const fs::path& work, runtime::ProcessOptions options,
   return runtime::make_durable_directory(file.parent_path());
 }
 
-}  // namespace
-
-Status salvage(runtime::ProcessOptions options, const SalvageRequest& request) {
+Status salvage_one(runtime::ProcessOptions options, SalvageRequest request) {
+  if (request.keyspace == "default") request.keyspace.clear();
   const std::string& file = request.file;
   std::string work;
   Status status;
@@ -153,6 +149,32 @@ Status salvage(runtime::ProcessOptions options, const SalvageRequest& request) {
   std::error_code ignored;
   fs::remove_all(work, ignored);
   return status;
+}
+
+}  // namespace
+
+Status salvage(const runtime::ProcessOptions& options, const SalvageRequest& request,
+               FunctionRef<void(const std::string& file)> on_saved) {
+  std::set<std::string> others;
+  std::error_code has_none;
+  for (const auto& replica : fs::directory_iterator(options.data_dir + "/replicas", has_none)) {
+    if (request.keyspace.empty()) others.insert(replica.path().stem());
+  }
+  Status first = salvage_one(options, request);
+  if (first.ok()) on_saved(request.file);
+  if (others.empty() || first.code() == Code::kBusy) return first;
+  std::vector<std::string> problems;
+  if (!first.ok()) problems.push_back("keyspace 'default': " + first.message());
+  for (const std::string& name : others) {
+    SalvageRequest one = request;
+    one.keyspace = name;
+    one.file += '.' + name;
+    const Status status = salvage_one(options, one);
+    if (status.ok()) on_saved(one.file);
+    if (!status.ok()) problems.push_back(fmt::format("keyspace '{}': {}", name, status.message()));
+    if (first.ok()) first = status;
+  }
+  return first.ok() ? first : Status(first.code(), fmt::to_string(fmt::join(problems, "; ")));
 }
 
 }  // namespace kvstore::host

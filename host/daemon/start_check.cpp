@@ -1,5 +1,6 @@
 #include "host/daemon/start_check.hpp"
 
+#include "kv/types.hpp"
 #include "runtime/conversion/conversion.hpp"
 #include "runtime/data_dir/damage_mark.hpp"
 #include "runtime/data_dir/identity_file.hpp"
@@ -20,6 +21,23 @@ Status check_data_dir(const node::runtime::ProcessOptions& options) {
   if (Status s = repairs ? Status() : check_not_damaged(dir, *salvages); !s.ok()) return s;
   if (Status s = KeyringFile().open(dir, &known, options.master_keys); !s.ok()) return s;
   return check_identity(with_old_plugins(options), options.name, known);
+}
+
+std::vector<std::string> upgrade_steps(const std::string& data_dir) {
+  const auto found = node::runtime::read_identity(data_dir);
+  if (!found || !*found || (*found)->feature_level >= kv::kRevocationLevel) return {};
+  std::vector<std::string> steps;
+  if ((*found)->sealed) {
+    steps.emplace_back(
+        "this node is encrypted, so 'backup run' and 'snapshot save' stop without --key-file, and "
+        "'mirror run' without an encrypted standby, unless they get --allow-plaintext");
+  }
+  if ((*found)->has_hosted) {
+    steps.emplace_back(
+        "'backup run' and 'snapshot save' cover all keyspaces, and fail for one that refuses them: "
+        "give their user access to each, or pass --keyspace default");
+  }
+  return steps;
 }
 
 }  // namespace kvstore::host

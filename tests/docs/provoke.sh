@@ -15,6 +15,7 @@ client get a
 server
 server --node-id node1 --set raft.hearbeat_ms=1
 server --node-id node1 --bind-address 0.0.0.0:7001
+server --node-id node1 --bind-address 192.0.2.1:7001
 server --node-id node1 --bind-address 192.0.2.1:7001 --insecure
 
 # Requests to one node.

@@ -101,4 +101,6 @@ def test_a_damaged_or_missing_log() -> None:
         shutil.rmtree(segment.parent)
         check_refused(etcd, etcd.data_dir, "--wal-dir")
         alone = shutil.copy(etcd.data_dir / "member/snap/db", etcd.dir)
-        assert "without its data directory" in client("snapshot", "status", alone).stderr
+        restore = ["snapshot", "restore", alone, "--data-dir", etcd.dir / "new"]
+        assert "--allow-outdated" in client(*restore, ok=False).stderr
+        client(*restore, "--allow-outdated")

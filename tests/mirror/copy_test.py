@@ -106,7 +106,8 @@ def test_prefixes_go_to_a_keyspace_without_users():
         flags = ["--to-keyspace=copy", *as_root(source, "from", "secret")]
         write_all_kinds(source, "a/")
         write_all_kinds(source, "hidden/")
-        with Mirror(source, standby, "--prefix=b/", "--prefix=a/", "--prefix=a/t", *flags):
+        assert "--allow-open-standby" in mirror("run", source, standby, "--prefix=a/", *flags, code=5)
+        with Mirror(source, standby, "--prefix=b/", "--prefix=a/", "--prefix=a/t", "--allow-open-standby", *flags):
             await_copy(source, standby, "copy")
             write_all_kinds(source, "b/")
             write_all_kinds(source, "hidden/")

@@ -1,10 +1,13 @@
-"""Goal: the values of an encrypted cluster reach no plain standby or file, unless that is asked for.
+"""Goal: the values of an encrypted cluster reach no plain standby or file, and those of a secured one
+no open standby, unless that is asked for.
 
 Method: mirrors between real clusters, of which some nodes have a key.
 """
+from concurrent.futures import ThreadPoolExecutor
+
 from harness import Cluster, equal
 from keyspaces.spaces import encrypted_node
-from mirrors import Mirror, await_copy, copy_once, keys, mirror, put, status
+from mirrors import Mirror, as_root, await_copy, copy_once, keys, mirror, ok, put, status, turn_auth_on
 
 ALLOW = "--allow-plaintext"
 
@@ -46,3 +49,17 @@ def test_the_lost_writes_of_a_rejoin() -> None:
         equal((status(old)["role"], list(old.dir.glob("lost*"))), ("primary", []))
         mirror("rejoin", new, old, "--output", file, ALLOW)
         assert "secret" in file.read_text()
+
+
+def test_a_copy_of_prefixes_ends_when_its_source_turns_auth_on() -> None:
+    with Cluster() as source, Cluster() as copy:
+        put(source, "public")
+        ok(source[0], "PUT", "/auth/roles/root", {})
+        ok(source[0], "PUT", "/auth/users/root", {"roles": ["root"], "password": "secret"})
+        with ThreadPoolExecutor() as pool:
+            running = pool.submit(mirror, "run", source, copy, "--prefix=p", *as_root(source, "from", "secret"), code=5)
+            await_copy(source, copy)
+            turn_auth_on(source)
+            put(source, "private")
+            assert "--allow-open-standby" in running.result()
+        equal(keys(copy), ["public"])

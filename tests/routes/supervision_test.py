@@ -46,7 +46,7 @@ def test_salvage_has_the_last_write_and_changes_nothing():
         assert "no data" in run(*cluster.make_node().command(), "--salvage", cluster.dir / "empty", code=1)
 
 
-def test_salvage_covers_only_the_default_keyspace():
+def test_salvage_covers_all_keyspaces_of_the_node():
     with Cluster() as cluster:
         node, host = cluster[0], cluster.add_node(admit=False)
         admin = [CLIENT, f"--server=127.0.0.1:{node.http_port}", "--timeout=30s"]
@@ -57,9 +57,14 @@ def test_salvage_covers_only_the_default_keyspace():
         host.stop()
         node.stop()
         assert "host-only" in run(*host.command(), "--salvage", cluster.dir / "snapshot", code=1)
+        said = run(*node.command(), "--salvage", cluster.dir / "whole")
+        assert f"keyspace far: salvage it on {host.name}" in said, said
+        for name in "whole", "whole.events", "snapshot.far":
+            run(CLIENT, "snapshot", "status", cluster.dir / name)
         next(node.data_dir.glob("replicas/*/state/CURRENT")).write_text("junk")
-        said = run(*node.command(), "--salvage", cluster.dir / "snapshot")
-        assert "omits the keyspace events" in said and f"omits the keyspace far on {host.name}" in said, said
+        assert "keyspace 'events'" in run(*node.command(), "--salvage", cluster.dir / "part", code=1)
+        run(*node.command(), "--salvage", cluster.dir / "narrow", "--salvage-keyspace=default")
+        equal([path.name for name in ("part*", "narrow*") for path in cluster.dir.glob(name)], ["part", "narrow"])
 
 
 def test_damage_has_its_own_exit_code_on_request():

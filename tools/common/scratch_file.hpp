@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <utility>
 
@@ -40,6 +41,10 @@ Status read_all(int fd, const std::string& name, ByteSink sink);
 class ScratchFile {
  public:
   static Result<ScratchFile> create();
+  // These two are for the values of a cluster, which may be encrypted everywhere else.  The key of
+  // the first is never stored, so only read() and matches() can read it.
+  static Result<ScratchFile> create_encrypted();
+  static Result<ScratchFile> create_in_memory();
 
   Status append(Bytes bytes);
   // Discards everything after the first `bytes` bytes.
@@ -54,9 +59,15 @@ class ScratchFile {
  private:
   ScratchFile(Descriptor fd, std::string name) : fd_(std::move(fd)), name_(std::move(name)) {}
 
+  // Encrypts or decrypts the bytes of the file at `offset`.
+  void apply_key(uint64_t offset, char* data, size_t bytes) const;
+
   Descriptor fd_;
   std::string name_;  // for messages
   uint64_t bytes_ = 0;
+  std::string key_;  // empty: the file is not encrypted
+  // By the offset from which each applies.  Bytes that replace truncated ones get a new nonce.
+  std::map<uint64_t, uint64_t> nonces_{{0, 0}};
 };
 
 }  // namespace kvstore::tools

@@ -15,6 +15,7 @@ namespace kvstore::mirror {
 struct EtcdContext {
   Log log = [](const std::string&) {};
   KeepOptions keep;
+  bool allows_open_standby = false;  // see RunOptions
 
   std::optional<EtcdRules> rules;  // of the latest snapshot
   EtcdMark base;                   // of the latest base

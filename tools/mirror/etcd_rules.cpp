@@ -6,6 +6,7 @@
 #include "mirror/etcd_context.hpp"
 #include "mirror/etcd_download.hpp"
 #include "mirror/etcd_feed.hpp"
+#include "mirror/side.hpp"
 #include "seal/sha256.hpp"
 
 namespace kvstore::mirror {
@@ -78,10 +79,8 @@ Failure EtcdRulesFollower::add_to(kv::FeedPage* page, uint64_t revision, uint64_
     const client::Result<bool> is_on = calls_.is_auth_on();
     if (!is_on) return is_on.error();
     if (*is_on && has_own_rules_) {
+      if (!context_.allows_open_standby) return open_standby_refusal();
       is_open_ = false;
-      context_.warn(
-          "etcd has auth on, but anyone can read the standby, which has its own users: turn auth "
-          "on there");
     } else if (Failure failed = *is_on ? refresh() : Failure()) {
       return failed;
     }

@@ -98,8 +98,8 @@ client::Result<kv::FeedPage> read_next(Source& source, kv::FeedQuery* query, Clu
   return page;
 }
 
-void read_pages(Side& source, kv::FeedQuery query, Cluster& standby, PageQueue* queue,
-                Monitor* monitor) {
+void read_pages(Side& source, kv::FeedQuery query, Cluster& standby, bool ends_with_auth,
+                PageQueue* queue, Monitor* monitor) {
   for (;;) {
     Clock::time_point asked = Clock::now();
     // The lag counts from the primary, so it includes that of the source.
@@ -115,6 +115,13 @@ void read_pages(Side& source, kv::FeedQuery query, Cluster& standby, PageQueue* 
     if (!page) return queue->fail(page.error());
     if (page->version != source.status().version)
       return queue->fail(refusal("the role of the source has changed", "mirror_changed"));
+    // If auth is still off now, none of the page's keys was protected.
+    if (ends_with_auth && !page->records.empty()) {
+      const client::Result<kv::MirrorStatus> status = source.source().status();
+      if (!status) return queue->fail(status.error());
+      if (status->auth_on)
+        return queue->fail(refusal("the source has turned auth on", "mirror_changed"));
+    }
     monitor->on_head(asked, page->head);
     monitor->compacted_revision = page->compacted_revision;
     std::chrono::milliseconds pause = page->records.empty() ? kIdlePause : kBusyPause;
@@ -160,13 +167,16 @@ Failure catch_up(Source& source, Side& standby) {
   }
 }
 
-Error pump(Side& source, Side& standby, const client::CancelToken& cancel, Monitor* monitor) {
+Error pump(Side& source, Side& standby, bool ends_with_auth, const client::CancelToken& cancel,
+           Monitor* monitor) {
   client::Result<Side> readers_standby = Side::open(standby.options(), cancel);
   if (!readers_standby) return readers_standby.error();
   PageQueue queue;
   PageWriter writer(&standby);
-  const std::jthread reader(
-      [&] { read_pages(source, query_for(standby), readers_standby->cluster(), &queue, monitor); });
+  const std::jthread reader([&] {
+    read_pages(source, query_for(standby), readers_standby->cluster(),
+               ends_with_auth && !source.options().is_etcd, &queue, monitor);
+  });
   Failure failed;
   while (!failed) failed = write_next(&queue, &writer, monitor);
   queue.fail(*failed);

@@ -16,7 +16,9 @@ inline bool needs_base(const Error& error) {
 Failure catch_up(Source& source, Side& standby);
 
 // Follows the source until an error.  One thread reads pages while another applies them.  Cancels
-// `cancel`, which must be the token of both sides.
-Error pump(Side& source, Side& standby, const client::CancelToken& cancel, Monitor* monitor);
+// `cancel`, which must be the token of both sides.  With `ends_with_auth`, it copies no change
+// that the source has made with auth on.
+Error pump(Side& source, Side& standby, bool ends_with_auth, const client::CancelToken& cancel,
+           Monitor* monitor);
 
 }  // namespace kvstore::mirror

@@ -169,6 +169,10 @@ class Runner {
     if (source.status().role == kv::MirrorRole::kCopying)
       return waiting("the source is still waiting for its own first copy");
     if (Failure failed = check_encryption(source, target)) return *failed;
+    const bool has_own_rules =
+        !options_.prefixes.empty() || (action != kStart && target.status().peer.own_rules);
+    guards_open_copy_ = has_own_rules && !target.status().auth_on && !options_.allows_open_standby;
+    if (guards_open_copy_ && source.status().auth_on) return open_standby_refusal();
     if (action == kStart || action == kMove) return start(pairing);
     if (Failure failed = claim(target)) return *failed;
     const client::Result<bool> is_ahead =
@@ -223,7 +227,7 @@ class Runner {
           !risk.empty() && !options_.allows_open_raft_port && !std::exchange(has_warned_, true))
         monitor_.set_activity("warning: " + risk);
       monitor_.set_activity("copying changes " + route);
-      Error error = pump(source, standby, cancel_, &monitor_);
+      Error error = pump(source, standby, guards_open_copy_, cancel_, &monitor_);
       // A later compaction of the source must not hide this.
       if (error.code == "mirror_diverged") monitor_.has_diverged = true;
       needs_base_ = needs_base(error);
@@ -324,7 +328,8 @@ class Runner {
   bool needs_base_ = false;
   client::CredentialGrace grace_;
   bool has_reached_both_ = false;
-  bool has_warned_ = false;  // of an open Raft port
+  bool guards_open_copy_ = false;  // the source must not have auth on
+  bool has_warned_ = false;        // of an open Raft port
   bool lacks_space_ = false;
   std::optional<uint64_t> rivals_report_ms_;
 

@@ -15,6 +15,7 @@ struct RunOptions {
   bool force = false;                  // the first attempt may replace other data on `to`
   std::string metrics_address;         // empty: none
   bool allows_open_raft_port = false;  // a new copy may turn auth on despite it
+  bool allows_open_standby = false;  // one with its own rules may have auth off, unlike its source
 };
 
 // Runs until `must_stop` returns true, or until an error that repeating cannot fix.

@@ -168,6 +168,13 @@ Failure check_encryption(Side& source, Side& standby) {
   return std::nullopt;
 }
 
+Error open_standby_refusal() {
+  return refusal(
+      "the source has auth on, but anyone could read this copy, which has its own users: turn auth "
+      "on there, or pass --allow-open-standby",
+      "open_standby");
+}
+
 Failure check_permission(Side& side) {
   // No store has this version, so nothing changes.
   Failure failed = side.cluster().take(kv::ReportStep{UINT64_MAX});

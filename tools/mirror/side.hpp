@@ -73,6 +73,9 @@ client::Result<bool> needs_encryption(Side& side);
 // Fails if they would, at one of the standby's servers.
 Failure check_encryption(Side& source, Side& standby);
 
+// The error for a standby that keeps its own access rules and has auth off, unlike its source.
+Error open_standby_refusal();
+
 // Fails unless the caller may send steps.
 Failure check_permission(Side& side);
 // Fails with "no_space" if the standby would refuse puts that its source accepts.

@@ -19,7 +19,7 @@ struct VerbInputs {
   std::string password_hash;  // the hash of new_password(), if there is one
   uint32_t feature_level = kv::kFeatureLevelMin;
   // For auth.key.create.
-  kv::auth::Caller credential;
+  kv::auth::Caller credential{};
   uint64_t key_id = 0;  // random, in 1..2^53-1
   std::string key_text;
   std::string key_sha256;

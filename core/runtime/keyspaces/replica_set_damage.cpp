@@ -45,10 +45,8 @@ void ReplicaSet::warn_of_remote_keyspaces() const {
   for (const Keyspace& keyspace : catalog_->keyspaces) {
     std::set<std::string> nodes;
     for (const ReplicaInfo& replica : keyspace.replicas) nodes.insert(replica.node_name);
-    nodes.erase(options_.name);
-    if (nodes.empty()) continue;
-    KVS_LOG(kWarn, "server",
-            "the snapshot omits the keyspace {0} on {1}: save it there with --salvage-keyspace {0}",
+    if (nodes.contains(options_.name)) continue;
+    KVS_LOG(kWarn, "server", "this node has no replica of the keyspace {}: salvage it on {}",
             keyspace.name, fmt::format("{}", fmt::join(nodes, ", ")));
   }
 }

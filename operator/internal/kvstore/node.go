@@ -75,6 +75,7 @@ type Node struct {
 	ClusterID   string // empty if it has no data
 	Synced      bool   // it has all writes that were committed before the call
 	Removed     bool
+	Fenced      bool   // another cluster has replaced its own, so it is not ready
 	Status      Status // zero if it has no data
 	Certificate *x509.Certificate
 }
@@ -112,7 +113,9 @@ func (c *Client) Examine(ctx context.Context, name string) Node {
 	if node.IsEmpty() {
 		return node
 	}
-	if response.StatusCode == http.StatusOK {
+	if _, node.Fenced = health.Checks["fenced"]; node.Fenced {
+		node.Synced = c.Get(ctx, syncPath+"&exclude=fenced", nil) == nil
+	} else if response.StatusCode == http.StatusOK {
 		node.Synced = c.Get(ctx, syncPath, nil) == nil
 	} else {
 		node.Removed = StatusOf(c.Get(ctx, "/livez", nil)) == http.StatusServiceUnavailable

@@ -67,7 +67,7 @@ func (c Cluster) RestoreJob(id Identity) *batchv1.Job {
 
 func (c Cluster) salvagePod(id Identity) *pod {
 	const snapshot = "/tmp/survivor.snapshot"
-	p := c.newPod("restore", "kvstore-server", "--salvage="+snapshot, "--node-id="+id.Origin.Survivor)
+	p := c.newPod("restore", "kvstore-server", "--salvage="+snapshot, "--salvage-keyspace=default", "--node-id="+id.Origin.Survivor)
 	p.flag("data-dir", p.mountClaim("old", id.Previous.ClaimName(id.Origin.Survivor), true)+dataFolder)
 	key := ""
 	if secret := c.restoreKey(id); secret != "" {

@@ -140,7 +140,10 @@ func (p *planner) maintain() {
 		p.rollOut()
 		return
 	}
-	p.ensure(p.Services[p.Name], p.ClientService(true))
+	service := p.ClientService(true)
+	// A fenced cluster refuses reads itself, and its mirror must still reach it.
+	service.Spec.PublishNotReadyAddresses = p.first(func(m *member) bool { return m.node.Fenced }) != nil
+	p.ensure(p.Services[p.Name], service)
 	p.labelClaims()
 	if p.Leader != "" {
 		p.discardClaims()

@@ -153,6 +153,16 @@ func TestRestoreInsistsOnAllKeyspaces(t *testing.T) {
 	}
 }
 
+func TestFencedClusterStaysReachable(t *testing.T) {
+	w := newWorld(t, 3)
+	for _, isFenced := range []bool{true, false} {
+		w.change("kv-1", func(node *kvstore.Node) { node.Fenced = isFenced })
+		if w.settle(t); w.Services["kv"].Spec.PublishNotReadyAddresses != isFenced {
+			t.Errorf("wrong Service for fenced = %v", isFenced)
+		}
+	}
+}
+
 func TestCorrectionReachesEveryStuckPod(t *testing.T) {
 	w := newWorld(t, 3)
 	for _, name := range []string{"kv-1", "kv-2"} {

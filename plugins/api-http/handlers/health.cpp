@@ -78,7 +78,8 @@ std::string known_names(const ordered_json& checks) {
 
 void check_names(const HealthPlan& plan, const ordered_json& checks) {
   for (const std::string& name : plan.excluded) {
-    if (checks.contains(name)) continue;
+    // A probe must be able to name this check before it fails, and only then appears.
+    if (checks.contains(name) || name == "fenced") continue;
     throw bad_request("parameter \"exclude\": unknown check \"" + to_utf8(name) +
                       "\"; available checks: " + known_names(checks));
   }

@@ -24,7 +24,8 @@ const fingerprintOf = async (blob) =>
 export function manifestEntry(keyspace) {
   const { name, cluster_id } = keyspace;
   if (name === "default") return { name, cluster_id, settings: {} };
-  const replicas = keyspace.replicas.filter(({ state }) => state !== "leaving").length;
+  const staying = keyspace.replicas.filter(({ state }) => state !== "leaving").length;
+  const replicas = keyspace.grows ? 0 : keyspace.replicas_wanted ?? staying;
   const others = Object.fromEntries(SETTINGS.map((setting) => [setting, keyspace[setting]]));
   return { name, cluster_id, settings: { replicas, ...others } };
 }

@@ -98,7 +98,8 @@ spec:
             {{- end }}
           startupProbe: {httpGet: {scheme: HTTPS, port: 8081, path: /livez/process}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 43200}
           livenessProbe: {httpGet: {scheme: HTTPS, port: 8081, path: /livez/process}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
-          readinessProbe: {httpGet: {scheme: HTTPS, port: 8081, path: /readyz}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3}
+          {{- /* A fenced cluster refuses reads itself, and its mirror must still reach it. */}}
+          readinessProbe: {httpGet: {scheme: HTTPS, port: 8081, path: "/readyz?exclude=fenced"}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/kvstore}
