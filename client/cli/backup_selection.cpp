@@ -144,7 +144,7 @@ Result<const BackupFolder*> BackupSelector::newest_of(Folders folders) const {
                     place(), keyspace.cluster, other->keyspace.cluster));
   }
   if (has_choice) {
-    io_.err << fmt::format("Of several backups of '{}', that of cluster {} is used.\n",
+    io_.err << fmt::format("Using the backup of '{}' from cluster {}: --cluster selects another.\n",
                            keyspace.name, keyspace.cluster);
   }
   return newest;

@@ -69,8 +69,8 @@ def test_prune():
         obsolete = [f"{CLUSTER}/{name}" for name in OLD]
         create(root, *kept, *obsolete)
         assert "invalid rule 'yearly=1'" in client(*prune, "last=1,yearly=1", code=2)
-        assert "pass it with --cluster" in client(*prune, "last=1", code=5)
-        prune += ["last=1", "--cluster", CLUSTER]
+        prune.append("last=1")
+        equal(client(*prune, "--cluster", OTHER), "OK removed 0 files (0 bytes)\n")
         equal(json.loads(client(*prune, "--dry-run", "--format", "json")),
               {"removed": False, "files": obsolete})
         equal(client(*prune), "OK removed 2 files (0 bytes)\n")

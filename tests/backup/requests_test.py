@@ -61,8 +61,8 @@ def test_offline_commands():
             files = {path.name for path in store.folder.glob("*/*") if path.suffix != ".part"}
             return done, (done.stdout, files, {path.name: path.read_bytes() for path in data.glob("*")})
 
-        for command in (["list"], ["restore", "--data-dir", data], ["export"], ["deletions"], ["verify"],
-                        ["prune", "--keep", "last=1"]):
+        for command in (["list"], ["restore", "--data-dir", data, "--revision-gap=1"], ["export"], ["deletions"],
+                        ["verify"], ["prune", "--keep", "last=1"]):
             reset(cluster, store)
             done, expected = run(store.folder, *command)
             assert done.returncode == 0, done

@@ -1,4 +1,4 @@
-"""Goal: a restore has the users, roles, service keys and quotas of its moment, or says that it has not.
+"""Goal: a restore has the users, roles, service keys and quotas of its moment, or fails.
 
 Method: changes the rules of a real server, and compares them with those of restored servers.  Agents
 are killed, because a clean stop stores a base that has the rules.
@@ -66,7 +66,7 @@ def test_each_moment_while_the_agent_was_down() -> None:
         with agent:
             agent.wait_log("stored a base", 2)
         for revision, rules in moments.items():
-            check_restore(agent, rules, "--revision", revision)
+            check_restore(agent, rules, "--revision", revision, "--allow-revoked")
 
 
 def test_overlapping_files_of_two_agents() -> None:
@@ -123,7 +123,7 @@ def test_auth_that_is_turned_on_after_the_base() -> None:
 
         node = cluster.make_node("--bootstrap")
         node.settings["encryption.restore_key"] = f"file:{key}"
-        restore(agent.destination, node, "--key-file", key)
+        restore(agent.destination, node, "--key-file", key, "--allow-plaintext")
         equal(json.loads((node.data_dir / "restore.json").read_text())["format"], 2)
         with running(node):
             equal(rules_of(node), rules_of(root))
@@ -147,5 +147,7 @@ def test_raise_of_the_feature_level() -> None:
             agent.wait_saved(put(node, "k", "v"))
             agent.wait_saved(add_user(node, "late"))
             agent.kill()
-            check_restore(agent, before, "--revision", early, is_complete=False)
+            assert "--allow-revoked" in client("backup", "restore", "--from", agent.destination, "--revision", early,
+                                               "--data-dir", cluster.dir / "refused", code=5)
+            check_restore(agent, before, "--revision", early, "--allow-revoked", is_complete=False)
             check_restore(agent, rules_of(node))

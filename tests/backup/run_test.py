@@ -194,7 +194,7 @@ def test_another_cluster_gets_its_own_folder():
               {old, node.status()["cluster_id"]})
         done = subprocess.run([CLIENT, "backup", "verify", "--from", agent.destination],
                               capture_output=True, text=True, timeout=TIMEOUT)
-        assert node.status()["cluster_id"] in done.stdout and f"--cluster {old}" in done.stderr, done
+        assert node.status()["cluster_id"] in done.stdout and "--cluster selects another" in done.stderr, done
 
 
 def test_tls_least_privileges_and_encryption():

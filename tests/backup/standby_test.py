@@ -51,7 +51,8 @@ def test_idle_standby() -> None:
         agent.kill()
         equal(recorded(agent)[0].ttl_ms, 3_600_000)
         check_restore(agent, rules_of(east[0]))
-        check_restore(agent, before, "--revision", revision)
+        check_restore(agent, rules_of(east[0]), "--revision", revision)
+        check_restore(agent, before, "--revision", revision, "--allow-revoked")
         client("backup", "verify", "--from", agent.destination, "--restore")
 
         agent.start().wait_log("stored a base", 2)

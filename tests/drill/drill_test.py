@@ -147,7 +147,7 @@ def test_finds_lost_history():
 
 def test_finds_a_torn_list():
     def without_revision(page):
-        return {"start": page["items"][-1]["key"] + "0"}
+        return {"cursor": page["cursor"].rpartition("~")[2]}
 
     with breaking(10) as (cluster, _), mock.patch("listings.next_page", without_revision):
         listings.check_cursor(cluster)

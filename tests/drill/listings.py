@@ -12,14 +12,13 @@ from workload import send
 
 KEYSPACES = ["default", "ks1"]
 PREFIX = "listing/"
-FIRST, LAST = PREFIX + "a", PREFIX + "z"
+FIRST, MIDDLE, LAST = PREFIX + "a", PREFIX + "m", PREFIX + "z"
 # The client's first page has 1,000 keys, and must not fit into a pipe.
 FILLERS = [f"{PREFIX}m/{number:0200}" for number in range(1100)]
-PAGE_KEYS = 600
 
 
 def _move(old, new):
-    return [{"op": "delete", "key": old}, {"op": "put", "key": new, "text": ""}]
+    return [{"op": "delete", "key": old}, *({"op": "put", "key": key, "text": ""} for key in (MIDDLE, new))]
 
 
 RENAME = {"compares": [{"key": FIRST, "target": "exists"}], "then": _move(FIRST, LAST), "else": _move(LAST, FIRST)}
@@ -41,9 +40,10 @@ def next_page(page):
 def check_cursor(cluster):
     """Any node may serve each page, or refuse it."""
     for name in cluster.ledgers.keys() & KEYSPACES:
-        keys, query = [], {"prefix": PREFIX}
+        keys, query = [], {"prefix": PREFIX, "limit": 1}
+        rename(cluster, name)
         while nodes := cluster.running():
-            error, page = send(random.choice(nodes), "GET", name, "/kv", limit=PAGE_KEYS, keys_only="true", **query)
+            error, page = send(random.choice(nodes), "GET", name, "/kv", keys_only="true", **query)
             if error:
                 break
             keys += [item["key"] for item in page["items"]]
@@ -51,7 +51,7 @@ def check_cursor(cluster):
                 _judge(cluster, f"the list of {name} over HTTP", keys)
                 break
             rename(cluster, name)
-            query |= next_page(page)
+            query |= next_page(page) | {"limit": len(FILLERS)}
 
 
 def _fill(cluster, name):

@@ -15,7 +15,8 @@ import tempfile
 from pathlib import Path
 
 prefix = Path(sys.argv[1])
-guide = Path(sys.argv[2] if sys.argv[2:] else prefix / "share/doc/kvstore-server/docs/develop/write-a-plugin.md").read_text()
+installed = prefix / "share/doc/kvstore-server" / "docs/develop/write-a-plugin.md"
+guide = Path(sys.argv[2] if sys.argv[2:] else installed).read_text()
 tutorial = guide.split("\n## ")[1]
 
 

@@ -91,17 +91,9 @@ def test_keyspaces_that_share_a_destination_are_selected_by_name():
         restore(cluster, node, "copy", "--keyspace=events", "backup", "restore", "--from", destination)
         equal(client(node, "--keyspace=copy", "get", "owner"), "events\n")
 
-        def prune_jobs(*flags):
-            return subprocess.run([BUILD / "bin/kvstore-client", "--keyspace=jobs", "backup", "prune", "--keep=last=1",
-                                   "--from", destination, *flags], capture_output=True, text=True, check=False)
-
-        done = prune_jobs()
-        assert done.returncode == 5 and "correct --keyspace" in done.stderr, done
-        done = prune_jobs("--cluster", ids["default"])
-        assert done.returncode == 0 and "Those without a name are used" in done.stderr, done
-        shutil.rmtree(destination / ids["default"])
-        done = prune_jobs()
-        assert done.returncode != 0 and "(keyspace events), which is not the keyspace 'jobs'" in done.stderr, done
+        for flags in [], ["--cluster", ids["default"]]:
+            assert "no backup of the keyspace 'jobs'" in client(
+                node, "--keyspace=jobs", "backup", "prune", "--keep=last=1", "--from", destination, *flags, code=5)
 
 
 def test_a_restored_status_key_is_neither_a_backup_nor_an_agent():

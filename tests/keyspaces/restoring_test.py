@@ -12,7 +12,7 @@ from pathlib import Path
 
 from backup.agent import CLIENT, Agent, catalogs, new_key
 from harness import TIMEOUT, Cluster, Node, basic, equal, wait_for
-from spaces import client, create, encrypted_node, ok, refusal, refused_start, turn_auth_on
+from spaces import client, create, encrypted_node, ok, refusal, refused_start, request, turn_auth_on
 
 
 @contextlib.contextmanager
@@ -36,7 +36,9 @@ def restore_over(node: Node, *command: object) -> None:
 
 
 def value(node: Node, name: str) -> bytes:
-    return bytes(wait_for(name, lambda: ok(node, "GET", f"/keyspaces/{name}/kv/k?raw")))
+    path = f"/keyspaces/{name}/kv/k?raw"
+    wait_for(name, lambda: request(node, "GET", path)[0] == 200)
+    return bytes(ok(node, "GET", path))
 
 
 def test_verify_reads_every_keyspace() -> None:

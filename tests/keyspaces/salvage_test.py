@@ -105,8 +105,8 @@ def test_damage_that_has_stopped_the_node():
         flip_a_bit_of_the_value(node, "replicas/bad.*/state")
         read_until_it_stops(node, "/keyspaces/bad/kv/k")
         assert "salvage that first" in refused_start(node)
-        output = subprocess.check_output([*map(str, node.command()), "--salvage", cluster.dir / "default"],
-                                         stderr=subprocess.STDOUT, text=True, timeout=TIMEOUT)
+        output = subprocess.check_output([*map(str, node.command()), "--salvage", cluster.dir / "default",
+                                          "--salvage-keyspace=default"], stderr=subprocess.STDOUT, text=True, timeout=TIMEOUT)
         assert "is missing" not in output and "without a journal" not in output, output
         check_salvage(cluster, node)
 

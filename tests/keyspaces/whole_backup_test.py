@@ -28,7 +28,12 @@ def settings(node):
 
 
 def await_healthy(node):
-    wait_for("all keyspaces", lambda: all(one["status"] == "ok" for one in listed(node).values()))
+    """One that should have more replicas than there are nodes stays degraded."""
+    def is_healthy(one):
+        voters = sum(replica["state"] == "voter" for replica in one["replicas"])
+        return one["status"] == "ok" or voters == len(one["replicas"]) < one.get("replicas_wanted", 0)
+
+    wait_for("all keyspaces", lambda: all(map(is_healthy, listed(node).values())))
 
 
 def secret_file(path, text):
@@ -127,7 +132,7 @@ def test_the_agent_follows_the_catalog():
             equal(names_in(node, "backup", *command, "--from", folder, ALL), ["again", "default"])
         for command in ["verify"], ["export"], ["restore", "--data-dir", old.dir / "typo"]:
             assert "keyspace 'typo'" in client(node, "backup", *command, "--from", folder, "--keyspace=typo", code=5)
-        assert "name one with --keyspace" in client(node, "backup", "export", "--from", folder, code=5)
+        assert "name one with --keyspace" in client(node, "backup", "export", "--from", folder, "--revision=2", code=5)
         client(node, "backup", "prune", "--keep=last=1", "--from", folder, ALL, "--keyspace=again", code=2)
         [manifest] = folder.glob("*/*.manifest")
         manifest.write_text(manifest.read_text().replace("again", "agian"))
@@ -194,9 +199,12 @@ def test_old_and_omitted_keyspaces_are_named():
         assert "'late' is omitted" in backup(*until)
         assert "Warning" not in backup("list")
         max(folder.glob("*/*.manifest")).unlink()
-        assert "'late' is omitted" in backup(*restore)
+        assert "--skip-keyspace late" in backup(*restore, code=5)
+        backup(*restore, "--skip-keyspace=late")
+        shutil.rmtree(next(folder.glob("*/late.keyspace")).parent)
         (files / "000001000000-22000101T000000.000Z.snapshot").touch()
         assert "keyspace 'default': its backup ends at" in backup("verify", code=5)
+        assert "pass --allow-outdated" in backup(*restore, code=5)
 
 
 def test_each_keyspace_must_grant_access():
@@ -212,7 +220,7 @@ def test_each_keyspace_must_grant_access():
         create(node, "private")
         login = ["--user=root", "--password-file", secret_file(cluster.dir / "root", "secret")]
         token = client(node, *login, "--keyspace=private", "key", "create", "root")
-        ok(node, "PUT", "/keyspaces/private/auth/users/root", {"password": "another"})
+        ok(node, "PUT", "/keyspaces/private/auth/users/root", {"password": "another", "keep_keys": True})
         secret_file(cluster.dir / "open.token", "\n")
         flags, address = [ALL, *login, "--token-dir", cluster.dir], f"127.0.0.1:{free_port()}"
         assert "keyspace 'private'" in client(node, "snapshot", "save", file, *flags, code=6)

@@ -16,7 +16,7 @@ READ_ONLY_TXN = '{"then": [{"op": "get", "key": "app/go/k"}]}'
 def run(protocol: str, nodes: list[Node], line: str, timeout: float = TIMEOUT) -> tuple[int, str]:
     servers = ",".join(f"127.0.0.1:{getattr(node, protocol + '_port')}" for node in nodes)
     done = subprocess.run([CLIENT, "--server", servers, "--protocol", protocol, f"--timeout={int(timeout * 1000)}ms", *line.split()],
-                          input=READ_ONLY_TXN, capture_output=True, text=True, cwd=nodes[0].dir, timeout=2 * TIMEOUT, check=False)
+                          input=READ_ONLY_TXN, capture_output=True, text=True, cwd=nodes[0].data_dir.parent, timeout=2 * TIMEOUT, check=False)
     return done.returncode, done.stdout
 
 

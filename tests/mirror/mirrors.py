@@ -130,7 +130,10 @@ def value_of(cluster, key):
 
 
 def keys(cluster, keyspace="default"):
-    return [item["key"] for item in ok(cluster[0], "GET", f"/keyspaces/{keyspace}/kv?keys_only=true")["items"]]
+    """A fenced cluster serves only stale reads, but the status is linearizable."""
+    status(cluster, keyspace)
+    listed = ok(cluster[0], "GET", f"/keyspaces/{keyspace}/kv?keys_only=true&consistency=stale")
+    return [item["key"] for item in listed["items"]]
 
 
 def leases(cluster):

@@ -162,7 +162,6 @@ def check_documents(node, documents):
 
 
 def check_auth(node, auth):
-    check_documents(node, auth["documents"])
     for authorization, status in [(basic("app", auth["passwords"]["app"]), 200),
                                   ("Bearer " + auth["service_key_of_app"], 200),
                                   ("Bearer " + auth["revoked_service_key"], 401)]:
@@ -217,9 +216,11 @@ def check_contents(node, expected):
     node.wait_ready()
     if auth := expected.get("auth"):
         node.use(authorization=basic("root", auth["passwords"]["root"]))
-        check_auth(node, auth)
+        check_documents(node, auth["documents"])
     if standby := expected.once("standby") or expected.once("mirror"):
         check_and_promote_standby(node, standby)
+    if auth:  # without its mirror, a standby serves only root
+        check_auth(node, auth)
     if alarms := expected.once("alarms"):
         check_and_clear_alarms(node, alarms)
     for etcd_call in expected.once("etcd_calls") or []:

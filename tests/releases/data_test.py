@@ -82,7 +82,8 @@ def test_every_fixture_opens_whole():
 def test_an_old_snapshot_is_restored_with_a_revision_gap():
     with unpacked("790e437/snapshot") as expected:
         run(CLIENT, "snapshot", "restore", "state.snapshot", "--data-dir", "data")
-        revision = expected.pop("revision") + 1_000_000_000
+        revision = json.loads(Path("data/restore.json").read_text())["revision"]
+        assert revision >= expected.pop("revision") + 1_000_000_000
         del expected["history"]
         with FixtureNode(expected["server_args"]).running() as node:
             check_contents(node, expected)

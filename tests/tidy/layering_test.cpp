@@ -59,7 +59,8 @@ const Rule kRules[] = {
     {"core/runtime/",
      "",
      {"base", "seal", "raft", "kv", "migration", "wire", "node", "controller", "plugin", "runtime"},
-     {"kvstore/abi/", "kvstore/sdk/fair_share.hpp", "kvstore/sdk/site.hpp", kText},
+     {"kvstore/abi/", "kvstore/sdk/fair_share.hpp", "kvstore/sdk/feature_level.hpp",
+      "kvstore/sdk/site.hpp", kText},
      {}},
     {"core/plugin/", "", {"base", "seal", "kv", "plugin"}, {"kvstore/abi/"}, {"boost/"}},
     // The TLS service implements a function table, as a plugin does.

@@ -5,24 +5,15 @@
 #include <unistd.h>
 
 #include "base/log.hpp"
-#include "kv/commands/command_codec.hpp"
 #include "node/auth/verbs.hpp"
 #include "runtime/auth/auth_verbs.hpp"
 #include "runtime/data_dir/durable_file.hpp"
-#include "runtime/replica/stored_log.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
 
 constexpr const char* kCatchingUpFile = "CATCHING_UP";
 constexpr uint64_t kStartupRetryMs = 100;
-constexpr uint64_t kRulesSearchBytes = 4 << 20;
-
-bool changes_rules(const raft::Entry& entry) {
-  if (entry.kind != raft::EntryKind::kCommand) return false;
-  const Result<kv::DecodedCommand> decoded = kv::decode_command(entry.data.view());
-  return decoded && std::holds_alternative<kv::auth::Change>(decoded->command);
-}
 
 }  // namespace
 
@@ -33,22 +24,6 @@ Status mark_catching_up(const std::string& data_dir) {
 
 bool is_marked_catching_up(const std::string& data_dir) {
   return access((data_dir + '/' + kCatchingUpFile).c_str(), F_OK) == 0 || errno != ENOENT;
-}
-
-Result<uint64_t> find_rules_change(const plugin::LogStore& log, uint64_t applied_index) {
-  const Result<kvs_log_state> state = log.state();
-  if (!state) return state.status();
-  uint64_t found = 0;
-  for (uint64_t last = applied_index; last < state->last.index;) {
-    const Status read = log.read(last + 1, UINT64_MAX, kRulesSearchBytes, [&](const kvs_entry& e) {
-      const Result<raft::Entry> entry = entry_from_abi(e);
-      last = e.id.index;
-      if (entry && changes_rules(*entry)) found = last;
-      return entry.status();
-    });
-    if (!read.ok()) return read;
-  }
-  return found;
 }
 
 void AuthStartup::after_round(const Node& node) {

@@ -12,7 +12,6 @@
 #include <optional>
 #include <string>
 
-#include "plugin/log_store.hpp"
 #include "runtime/auth/gate.hpp"
 
 namespace kvstore::node::runtime {
@@ -20,9 +19,6 @@ namespace kvstore::node::runtime {
 // Call it before node.json is first written.
 Status mark_catching_up(const std::string& data_dir);
 bool is_marked_catching_up(const std::string& data_dir);
-
-// Returns the index of the last change of the rules in the log after `applied_index`, or 0.
-Result<uint64_t> find_rules_change(const plugin::LogStore& log, uint64_t applied_index);
 
 class AuthStartup {
  public:

@@ -8,6 +8,7 @@
 #include "runtime/node_info.hpp"
 #include "runtime/replica/recovery.hpp"
 #include "runtime/replica/state_migration.hpp"
+#include "runtime/replica/stored_log.hpp"
 
 namespace kvstore::node::runtime {
 namespace {

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "kv/commands/command_codec.hpp"
 #include "plugin/slice.hpp"
 
 namespace kvstore::node::runtime {
@@ -11,6 +12,12 @@ constexpr uint64_t kReadBytes = 8 << 20;
 
 kvs_log_id to_abi(raft::LogId id) {
   return {id.term.value, id.index.value};
+}
+
+bool changes_rules(const raft::Entry& entry) {
+  if (entry.kind != raft::EntryKind::kCommand) return false;
+  const Result<kv::DecodedCommand> decoded = kv::decode_command(entry.data.view());
+  return decoded && std::holds_alternative<kv::auth::Change>(decoded->command);
 }
 
 }  // namespace
@@ -98,6 +105,22 @@ Status read_whole_log(const plugin::LogStore& log, FunctionRef<Status(const raft
     if (!s.ok()) return s;
   }
   return Status();
+}
+
+Result<uint64_t> find_rules_change(const plugin::LogStore& log, uint64_t applied_index) {
+  const Result<kvs_log_state> state = log.state();
+  if (!state) return state.status();
+  uint64_t found = 0;
+  for (uint64_t last = applied_index; last < state->last.index;) {
+    const Status read = log.read(last + 1, UINT64_MAX, kReadBytes, [&](const kvs_entry& e) {
+      const Result<raft::Entry> entry = entry_from_abi(e);
+      last = e.id.index;
+      if (entry && changes_rules(*entry)) found = last;
+      return entry.status();
+    });
+    if (!read.ok()) return read;
+  }
+  return found;
 }
 
 }  // namespace kvstore::node::runtime

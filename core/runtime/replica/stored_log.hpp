@@ -40,5 +40,7 @@ class StoredLog final : public WritableLog {
 Result<raft::Entry> entry_from_abi(const kvs_entry& e);
 // Passes all entries of the log to `visit`, after checking them and their order.
 Status read_whole_log(const plugin::LogStore& log, FunctionRef<Status(const raft::Entry&)> visit);
+// Returns the index of the last change of the access rules in the log after `applied_index`, or 0.
+Result<uint64_t> find_rules_change(const plugin::LogStore& log, uint64_t applied_index);
 
 }  // namespace kvstore::node::runtime

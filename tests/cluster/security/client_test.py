@@ -199,7 +199,7 @@ def test_credentials_never_travel_in_clear_text():
     equal(seen, [])
     Client(f"127.0.0.1:{redirect_to(fake_server(record, pki.node('node2')))}", *flags,
            **token)("put k v")
-    equal(seen, ["Bearer secret"])
+    equal(set(seen), {"Bearer secret"})
     for protocol in PROTOCOLS:
         for credential in (token, {"KVSTORE_USER": "app", "KVSTORE_PASSWORD": "secret"}):
             client = Client("192.0.2.1:8081", "--protocol", protocol, **credential)

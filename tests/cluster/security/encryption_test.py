@@ -331,7 +331,7 @@ def test_snapshots():
 
         node.flags = ["--bootstrap"]
         for key in (Key(), None):
-            client(*restore, file)
+            client(*restore, file, *([] if key else ["--allow-plaintext"]))
             equal(containing(node.data_dir, PLANTED), [])
             use_keys(node, key)
             for source, error in (("", "with encryption.restore_key"),

@@ -28,7 +28,7 @@ def test_an_open_listener_is_refused() -> None:
                 [second_api(plain_addresses=["0.0.0.0:2380"])]]:
             sh.check(*flags, code=2, text="To secure it, set ")
             sh.run("kvstore-server", ["--node-id=n", *flags], 2, "set insecure=true", {})
-            sh.check(*flags, INSECURE="true")
+            sh.check(*flags, INSECURE="true", text="is set" if "allow_plaintext" in flags[0] else "")
         equal([path.name for path in sh.dir.iterdir()], ["home"])
 
 

@@ -34,7 +34,7 @@ def test_the_client_refuses_them() -> None:
         for name, advice in [
                 ("BACKUP_KEYFILE", "KVSTORE_BACKUP_KEY_FILE?"), ("KEY_FILE", "--key-file"),
                 ("BACKUP_KEY", "KVSTORE_BACKUP_KEY_FILE?"), ("KEYSAPCE", "KVSTORE_KEYSPACE?"),
-                ("BACKUP_ENCRYPTION_KEY", "KVSTORE_BACKUP_KEY_FILE?"), ("TLS_DIR", "--tls"),
+                ("BACKUP_ENCRYPTION_KEY", "KVSTORE_BACKUP_KEY_FILE?"), ("TLS_DIR", "KVSTORE_TLS?"),
                 ("TIMEOUT", "--timeout")]:
             sh.client(*save, code=2, text=advice, **{name: "x"})
         assert not (sh.dir / "file").exists()

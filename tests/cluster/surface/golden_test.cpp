@@ -83,7 +83,7 @@ class Player {
       CAPTURE(exchange.method);
       CAPTURE(exchange.target);
       // Make earlier writes visible to requests that this node serves locally.
-      http("GET", "/api/v1/kv?count_only=true");
+      http("GET", "/readyz/leader?sync=true");
       const std::string answer = send(exchange);
       if (record) {
         exchange.answer(who_) = answer;

@@ -20,6 +20,26 @@ template <typename File>
 StoredFile stored(const File& file) {
   return {kCluster + "/" + file.name(), 1};
 }
+
+TEST_CASE("an encrypted temporary file reads like a plain one, and stores no plaintext") {
+  ScratchFile file = ScratchFile::create_encrypted().value();
+  std::mt19937 random(1);
+  std::string model;
+  for (int round = 0; round < 200; ++round) {
+    model.resize(model.size() - random() % (std::min<size_t>(model.size(), 50) + 1));
+    if (model.size() != file.bytes()) REQUIRE(file.truncate(model.size()).ok());
+    const std::string piece(1 + random() % (round % 50 == 0 ? 2 * kPieceBytes : 100), 'x');
+    model += piece;
+    REQUIRE(file.append(piece).ok());
+    const size_t offset = random() % model.size();
+    REQUIRE(file.matches(offset, Bytes(model).substr(offset)));
+  }
+  const auto check = [](Bytes piece) {
+    CHECK(piece.find("xxxxxxxx") == Bytes::npos);
+    return Status();
+  };
+  CHECK(tools::read_all(file.fd(), "file", check).ok());
+}
 StoredFile base(uint64_t revision, uint64_t time_ms) {
   return stored(BaseFile{revision, time_ms});
 }
