@@ -40,7 +40,7 @@ void add_restore_options(CLI::App& command, Options& options) {
       ->excludes("--as-keyspace")
       ->type_name("NAME[,NAME]");
   add_allow_plaintext(command, options,
-                      "Let nodes without encryption.key store the values of an encrypted backup");
+                      "Let nodes without encryption.key store the values of an encrypted cluster");
 }
 
 Status in_keyspace(const std::string& name, const Status& status) {

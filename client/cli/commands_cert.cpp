@@ -93,7 +93,8 @@ std::string node_advice(const Options& options, const cert::Directory& directory
                         const cert::Subject& node) {
   return fmt::format(
       "Copy each node's directory to its machine, and start the node with it:\n"
-      "  kvstore-server --node-id {} --set cluster_name={} --set tls.dir={} ...",
+      "  kvstore-server --node-id {} --set cluster_name={} --set tls.dir={} ...\n"
+      "To serve other machines, it also needs --set auth.required=true.",
       node.name, directory.cluster(), cert_path(options, node.name));
 }
 

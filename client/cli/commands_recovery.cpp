@@ -123,7 +123,7 @@ void print_recovery(const client::Recovery& plan, Io& io) {
   io.out << fmt::format(
       "Plan: copy the {0} on {1} to new replicas on {2}.\n"
       "Writes and changes of users that this {0} lacks are lost, and so is the history.\n"
-      "The keyspace gets a new cluster id: restart its clients, backup agents and mirrors.\n",
+      "The keyspace gets a new cluster id: restart its clients and mirrors.\n",
       restores ? "backup" : "replica", escape(plan.from),
       escape(fmt::format("{}", fmt::join(plan.nodes, ", "))));
   if (plan.nodes.size() < plan.replicas_before) {

@@ -327,6 +327,8 @@ Status list_deletions(const Options& options, const Backups& backups, Io& io) {
   } else {
     table.print(io.out, io.colours);
   }
+  if (list.empty() && options.format != Format::kJson)
+    io.err << "None was found. The agent may still have to store those of the last seconds.\n";
   return Status();
 }
 

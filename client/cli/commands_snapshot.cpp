@@ -111,6 +111,8 @@ Result<uint64_t> place_snapshot(const Options& options, SnapshotInput* source,
     return invalid(options.file + ": " + s.message());
   if (options.all_keyspaces && source->manifest().empty() && first.has_catalog())
     return source->named(invalid("it has only one keyspace of its cluster: omit --all-keyspaces"));
+  if (Status s = plan.check_encryption(dir, key, first.header()->is_node_encrypted); !s.ok())
+    return s;
   const Result<uint64_t> revision =
       new_revision(options, first.header()->revision, first.header()->created_ms);
   if (Status s = revision ? tools::make_folders(dir) : revision.status(); !s.ok()) return s;

@@ -208,8 +208,8 @@ node with a replica must run, so first rebuild or remove a lost one with --force
 The command copies a survivor, which needs disk space for a second copy.  It keeps the
 settings, users and leases, and every write that reached that survivor, even one that timed
 out.  A backup may be newer if the survivors were down or still joining.  The history is
-discarded, the revision jumps, and the keyspace gets a new cluster id: restart its clients,
-backup agents and mirrors.
+discarded, the revision jumps, and the keyspace gets a new cluster id: restart its clients
+and mirrors.
 
 The survivors keep their files until the copy works.  If it fails, repeat the command, or
 choose another with --from.  A lost folder that comes back later is deleted.  --force is needed

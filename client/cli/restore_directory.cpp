@@ -101,7 +101,7 @@ Status place_chain(restore::MomentReader* reader, const seal::KeyPtr& key,
 
   progress->set_total(reader->chain().base.bytes, "bytes");
   uint64_t bytes = 0, count = changed.existing();
-  const Result<uint32_t> copied = reader->read_base(
+  const Result<restore::BaseFacts> copied = reader->read_base(
       [&](Bytes piece) {
         progress->update(bytes += piece.size());
         return base.write(piece);
@@ -111,6 +111,7 @@ Status place_chain(restore::MomentReader* reader, const seal::KeyPtr& key,
         return plan.take_quota(pair);
       });
   if (!copied) return copied.status();
+  if (Status s = plan.check_encryption(dir, key, copied->is_node_encrypted); !s.ok()) return s;
   if (!changed.end()) *keys = count;
 
   bool has_events = false;
@@ -127,7 +128,7 @@ Status place_chain(restore::MomentReader* reader, const seal::KeyPtr& key,
   }
   if (!rules.ok()) return rules;
 
-  plan.fingerprint = *copied;
+  plan.fingerprint = copied->fingerprint;
   plan.moment_revision = reader->revision();
   plan.moment_time_ms = reader->time_ms();
   if (reader->changes() != 0 || has_events) {
@@ -174,12 +175,6 @@ bool is_data_dir_used(const std::filesystem::path& dir) {
 
 Status check_data_dir(const Options& options) {
   const std::filesystem::path dir = options.data_dir;
-  if (!options.as_keyspace.empty() && !options.key_file.empty() && !options.from_etcd &&
-      !options.allows_plaintext && read_node_file(dir, "node.json")["sealed"] != true) {
-    return invalid(
-        "the backup is encrypted, but this node stores its data as plaintext: use a cluster with "
-        "encryption.key, or pass --allow-plaintext");
-  }
   std::error_code error;
   if (!exists(dir, error) && !error) return Status();
   if (options.restore.sets_aside) return check_can_empty(dir);
@@ -241,7 +236,9 @@ std::string next_step(const Options& options, uint64_t revision, const std::stri
 std::string key_advice(const Options& options) {
   if (options.key_file.empty()) return "";
   return std::string("The files are encrypted: start the node with encryption.restore_key") +
-         (options.allows_plaintext ? ".\n" : ", and all nodes with encryption.key.\n");
+         (options.allows_plaintext
+              ? ".\n"
+              : ", and all nodes with encryption.key if the cluster had it.\n");
 }
 
 Status RestorePlan::take_quota(const wire::SnapshotPair& pair) {
@@ -252,6 +249,19 @@ Status RestorePlan::take_quota(const wire::SnapshotPair& pair) {
   const kv::Namespace& quota = usage->space;
   settings = Json{{"keys_max", quota.keys_max}, {"bytes_max", quota.bytes_max}}.dump();
   return Status();
+}
+
+Status RestorePlan::check_encryption(const std::filesystem::path& dir, const seal::KeyPtr& key,
+                                     bool is_source_encrypted) const {
+  if (!key || !is_source_encrypted || allows_plaintext) return Status();
+  // A new node has no such file, and makes this check itself.
+  const Json node = read_node_file(dir, "node.json");
+  if (dir.parent_path().filename() != wire::kKeyspaceRestoresName || node.empty() ||
+      node.contains("sealed"))
+    return Status();
+  return invalid(
+      "the backup is of an encrypted cluster, but this node stores its data as plaintext: use a "
+      "cluster with encryption.key, or pass --allow-plaintext");
 }
 
 Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan) {
@@ -322,8 +332,7 @@ Status place_etcd_state(etcd::State* state, const seal::KeyPtr& key,
   status = write_plan(dir, {.fingerprint = *fingerprint,
                             .revision = revision,
                             .moment_revision = moment,
-                            .is_of_etcd_member = !state->file().is_snapshot(),
-                            .allows_plaintext = true});  // as etcd has stored it
+                            .is_of_etcd_member = !state->file().is_snapshot()});
   return status.ok() ? file.commit(/*replace=*/true) : status;
 }
 

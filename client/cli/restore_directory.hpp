@@ -21,7 +21,6 @@ tools::DurableOutput restore_output(const std::filesystem::path& dir, const char
 // Returns true if the directory belongs to a node, or holds a complete restore.
 bool is_data_dir_used(const std::filesystem::path& dir);
 // Checks that --data-dir can be restored into.  Ignores files left by an interrupted restore.
-// A node without encryption may not get an encrypted backup as a keyspace, unless that is allowed.
 Status check_data_dir(const Options& options);
 
 // Returns the first revision of a new cluster.  `newest` is the newest revision of the old one, and
@@ -60,11 +59,14 @@ struct RestorePlan {
   bool is_of_etcd_member = false;  // another member's database may be newer
   std::string keyspaces = {};      // JSON, see wire/cluster_restore.hpp; empty: one keyspace
   std::string settings = {};       // likewise, for keyspace.create; empty: unknown
-  bool allows_plaintext = false;   // a node without encryption may restore encrypted files
+  bool allows_plaintext = false;   // a node without encryption may restore an encrypted cluster
   bool allows_revoked = false;     // the access rules are those of the moment, as far as known
 
   // Call it for each pair of the snapshot.  Without a manifest, its quota is the only setting.
   Status take_quota(const wire::SnapshotPair& pair);
+  // INVALID if `dir` stages a keyspace of a node that would drop the encryption of the source.
+  Status check_encryption(const std::filesystem::path& dir, const seal::KeyPtr& key,
+                          bool is_source_encrypted) const;
 };
 
 // Call it after writing the changes, and before writing the snapshot file.  If the plan has no

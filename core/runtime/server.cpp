@@ -439,7 +439,8 @@ Status Server::read_snapshot(const std::function<Status(std::string_view)>& sink
     return invalid("this node is host-only, and has no replica of the keyspace 'default'");
   const auto view = impl_->replica.engine()->parts().state->open_view();
   if (!view) return view.status();
-  return export_snapshot_file(view->get(), impl_->identity, impl_->clock.wall_ms(), sink);
+  return export_snapshot_file(view->get(), impl_->identity, impl_->keys.keyring() != nullptr,
+                              impl_->clock.wall_ms(), sink);
 }
 
 void Server::control(ControlPtr control) {

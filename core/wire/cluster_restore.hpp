@@ -4,7 +4,7 @@
 // keyspace.create, without the nodes.  Their files are below kKeyspaceRestoresName.
 //
 // The plan of a single keyspace has such arguments as "settings".  A node without encryption
-// restores encrypted files only if their plan has "allow_plaintext".
+// restores the encrypted files of an encrypted cluster only if their plan has "allow_plaintext".
 #pragma once
 
 #include <cstddef>

@@ -22,6 +22,8 @@ constexpr size_t kChecksumBytes = 4;
 // Minimum size of a member: id, two empty strings, flags.
 constexpr size_t kMemberBytesMin = 8 + 1 + 1 + 1;
 constexpr uint8_t kVoter = 1;
+// Follows the name of the node, because the backup jobs of earlier versions reject any new field.
+constexpr Bytes kEncryptedNote = " (encrypted)";
 constexpr uint64_t kEtcdBlockBytes = 512;
 constexpr uint64_t kEtcdDigestBytes = 32;
 
@@ -35,7 +37,10 @@ Result<SnapshotFileHeader> decode_body(Bytes body) {
   const Bytes cluster = d.raw(header.cluster.size());
   std::copy(cluster.begin(), cluster.end(), header.cluster.begin());
   header.node = d.u64();
-  header.node_name = d.bytes();
+  Bytes name = d.bytes();
+  header.is_node_encrypted = name.ends_with(kEncryptedNote);
+  if (header.is_node_encrypted) name.remove_suffix(kEncryptedNote.size());
+  header.node_name = name;
   header.created_ms = d.u64();
   header.last.term.value = d.u64();
   header.last.index.value = d.u64();
@@ -66,7 +71,7 @@ std::string encode_snapshot_file_header(const SnapshotFileHeader& header) {
   Encoder b(&body);
   b.raw(as_bytes(header.cluster.data(), header.cluster.size()));
   b.u64(header.node);
-  b.bytes(header.node_name);
+  b.bytes(header.node_name + std::string(header.is_node_encrypted ? kEncryptedNote : ""));
   b.u64(header.created_ms);
   b.u64(header.last.term.value);
   b.u64(header.last.index.value);

@@ -37,8 +37,9 @@ struct SnapshotFileHeader {
   std::array<uint8_t, 16> cluster{};
   uint64_t node = 0;  // the node that took the snapshot
   std::string node_name;
-  uint64_t created_ms = 0;  // since 1970, by that node's clock
-  raft::LogId last;         // last applied entry
+  bool is_node_encrypted = false;  // it has encryption at rest; versions before 0.4.0 do not tell
+  uint64_t created_ms = 0;         // since 1970, by that node's clock
+  raft::LogId last;                // last applied entry
   uint64_t revision = 0;
   uint64_t compacted_revision = 0;  // oldest readable revision
   std::vector<SnapshotFileMember> members;

@@ -6,6 +6,7 @@
 #include "runtime/data_dir/identity_file.hpp"
 #include "runtime/data_dir/keyring_file.hpp"
 #include "runtime/data_dir/startup_checks.hpp"
+#include "runtime/replica/restore_file.hpp"
 
 namespace kvstore::host {
 
@@ -13,7 +14,8 @@ Status check_data_dir(const node::runtime::ProcessOptions& options) {
   using namespace node::runtime;
   const std::string& dir = options.data_dir;
   const Result<std::optional<IdentityFile>> found = read_identity(dir);
-  if (!found || !*found) return found.status();
+  if (!found) return found.status();
+  if (!*found) return check_restore_keys(options);
   const IdentityFile& known = **found;
   const Result<bool> salvages = is_salvage_requested(dir);
   if (!salvages) return salvages.status();

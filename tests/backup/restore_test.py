@@ -318,7 +318,7 @@ def test_initial_members_compare_the_plans_of_earlier_releases():
         for position, has_key in ((0, True), (1, True), (1, False)):
             cluster = Cluster(2, settings=CALM | LIGHT)
             restore(stale.destination, cluster[1 - position], "--if-new")
-            restore(newest.destination, cluster[position], "--if-new", "--key-file", key, "--allow-plaintext")
+            restore(newest.destination, cluster[position], "--if-new", "--key-file", key)
             if has_key:
                 cluster[position].settings["encryption.restore_key"] = f"file:{key}"
             for path in (node.data_dir / "restore.json" for node in cluster.nodes):

@@ -123,7 +123,7 @@ def test_auth_that_is_turned_on_after_the_base() -> None:
 
         node = cluster.make_node("--bootstrap")
         node.settings["encryption.restore_key"] = f"file:{key}"
-        restore(agent.destination, node, "--key-file", key, "--allow-plaintext")
+        restore(agent.destination, node, "--key-file", key)
         equal(json.loads((node.data_dir / "restore.json").read_text())["format"], 2)
         with running(node):
             equal(rules_of(node), rules_of(root))

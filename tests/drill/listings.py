@@ -51,7 +51,7 @@ def check_cursor(cluster):
                 _judge(cluster, f"the list of {name} over HTTP", keys)
                 break
             rename(cluster, name)
-            query |= next_page(page) | {"limit": len(FILLERS)}
+            query |= next_page(page) | {"limit": 2 * len(FILLERS)}  # a second rename would undo the first
 
 
 def _fill(cluster, name):

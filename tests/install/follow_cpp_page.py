@@ -44,7 +44,7 @@ def source_of(blocks):
 
 def main():
     prefix, *page = map(Path, sys.argv[1:])
-    blocks = blocks_of((page or [prefix / "share/doc/kvstore-server/docs/reference/cpp-library.md"])[0].read_text())
+    blocks = blocks_of((page or [prefix / "share/doc/kvstore-server" / "docs/reference/cpp-library.md"])[0].read_text())
     with tempfile.TemporaryDirectory(prefix="kvs-cpp-page.") as folder:
         Path(folder, "main.cpp").write_text(source_of(blocks))
         Path(folder, "CMakeLists.txt").write_text(PROJECT + next(b.text for b in blocks if b.words == ["cmake"]))

@@ -181,12 +181,12 @@ def check_retry(node, retry):
         assert contains(json.load(response), retry["response"]), retry
 
 
-def check_keyspaces(node, keyspaces):
+def check_keyspaces(node, keyspaces, kind):
     for name, expected in keyspaces.items():
         inside = node.using()
         inside.api = f"/api/v1/keyspaces/{name}"
         wait_for(name, lambda inside=inside: inside.http("GET", "/api/v1/readyz")[0] == 200)
-        check_contents(inside, expected)
+        check_contents(inside, expected, kind)
     listed = {one["name"]: one for one in ok(node, "GET", "/keyspaces")["keyspaces"]}
     equal(listed.keys(), {"default", *keyspaces})
     assert contains(listed, {name: one.get("document", {}) for name, one in keyspaces.items()}), listed
@@ -211,7 +211,8 @@ def check_and_clear_alarms(node, alarms):
         node.maintenance.Alarm(action="DEACTIVATE", memberID=member, alarm=alarm)
 
 
-def check_contents(node, expected):
+def check_contents(node, expected, kind=None):
+    kind = expected.get("kind", kind)
     """Checks everything that expected.json says. Promotes a standby and clears alarms, but writes no key."""
     node.wait_ready()
     if auth := expected.get("auth"):
@@ -240,7 +241,7 @@ def check_contents(node, expected):
         equal(ok(node, "GET", "/kv", limit=1)["revision"], newest)
         equal(call(node, "GET", "/kv", revision=oldest - 1)[0], 410)
         equal(read_changes(node, oldest + 1, newest), expected["changes"])
-    if "leases" in expected and expected.get("kind") != "backup":  # which also has its agent's lease
+    if "leases" in expected and kind != "backup":  # which also has its agent's lease
         equal([lease["id"] for lease in ok(node, "GET", "/leases")["leases"]],
               [lease["id"] for lease in expected["leases"]])
     for lease in expected.get("leases", []):
@@ -255,7 +256,7 @@ def check_contents(node, expected):
     for key, events in expected.get("origins", {}).items():
         assert contains(ok(node, "GET", "/history", key=key, keys_only="true")["events"], events), key
     if "keyspaces" in expected:
-        check_keyspaces(node, expected["keyspaces"])
+        check_keyspaces(node, expected["keyspaces"], kind)
 
 
 def check_import(node, expected):

@@ -51,7 +51,7 @@ inline std::optional<client::Error> check_plaintext(client::Client& client) {
   if (!encrypted) return encrypted.error();
   if (!*encrypted) return std::nullopt;
   return client::Error{client::ErrorKind::kRefused, kPlaintextRefused,
-                       "the cluster is encrypted, or too old to tell: encrypt the copy with "
+                       "the cluster is encrypted, or older than 0.3.0: encrypt the copy with "
                        "--key-file, or pass --allow-plaintext"};
 }
 

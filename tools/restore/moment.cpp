@@ -43,9 +43,9 @@ uint64_t newest_time_ms(const backup::Catalog& catalog) {
   return newest;
 }
 
-Result<uint32_t> read_base(backup::Destination& destination, const backup::Catalog& catalog,
-                           const backup::BaseFile& base, const seal::KeyPtr& key,
-                           tools::ByteSink stored, PairSink pairs) {
+Result<BaseFacts> read_base(backup::Destination& destination, const backup::Catalog& catalog,
+                            const backup::BaseFile& base, const seal::KeyPtr& key,
+                            tools::ByteSink stored, PairSink pairs) {
   const std::string path = catalog.path_of(base);
   const auto named = [&](const Status& s) {
     return s.ok() ? s : Status(s.code(), destination.name() + "/" + path + ": " + s.message());
@@ -66,7 +66,7 @@ Result<uint32_t> read_base(backup::Destination& destination, const backup::Catal
   if (status.ok()) status = named(reader.finish());
   if (status.ok()) status = named(check_base(reader, catalog, base));
   if (!status.ok()) return status;
-  return reader.fingerprint();
+  return BaseFacts{reader.fingerprint(), reader.header()->is_node_encrypted};
 }
 
 MomentReader::MomentReader(backup::Destination* destination, backup::Catalog catalog,
@@ -157,10 +157,10 @@ Status MomentReader::read_changes(backup::ChangeSink sink) {
   return Status();
 }
 
-Result<uint32_t> MomentReader::read_base(tools::ByteSink stored, PairSink pairs) {
+Result<BaseFacts> MomentReader::read_base(tools::ByteSink stored, PairSink pairs) {
   Status delivered;
   base_rules_ = {{}, {}, chain_.base};
-  Result<uint32_t> read = restore::read_base(
+  Result<BaseFacts> read = restore::read_base(
       destination_, catalog_, chain_.base, key_,
       [&](Bytes piece) { return delivered = stored(piece); },
       [&](const wire::SnapshotPair& pair) {

@@ -30,11 +30,16 @@ struct Moment {
 using PairSink = FunctionRef<Status(const wire::SnapshotPair& pair)>;
 using EventSink = FunctionRef<Status(const kv::SystemEvent& event)>;
 
+struct BaseFacts {
+  uint32_t fingerprint = 0;
+  bool is_node_encrypted = false;  // as in its header
+};
+
 // Reads and checks one base.  `stored` receives the bytes of the file, and `pairs` its content.
-// Returns its fingerprint.  Errors name the file.
-Result<uint32_t> read_base(backup::Destination& destination, const backup::Catalog& catalog,
-                           const backup::BaseFile& base, const seal::KeyPtr& key,
-                           tools::ByteSink stored, PairSink pairs);
+// Errors name the file.
+Result<BaseFacts> read_base(backup::Destination& destination, const backup::Catalog& catalog,
+                            const backup::BaseFile& base, const seal::KeyPtr& key,
+                            tools::ByteSink stored, PairSink pairs);
 
 // Lifecycle: call choose().  The other functions may be called within its attempt, and after it has
 // succeeded.
@@ -51,7 +56,7 @@ class MomentReader {
 
   // Delivers the changes between the base and the moment.  They are valid only if it succeeds.
   Status read_changes(backup::ChangeSink sink);
-  Result<uint32_t> read_base(tools::ByteSink stored, PairSink pairs);
+  Result<BaseFacts> read_base(tools::ByteSink stored, PairSink pairs);
   // Call it after both.  Delivers the changes of access rules and namespaces between the base and
   // the moment, but none after one that may be missing.
   Status read_rules(EventSink sink);

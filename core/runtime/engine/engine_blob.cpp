@@ -104,7 +104,8 @@ Status begin(kvs_blob* b) {
   b->view = std::move(*view);
   // In either format, this refuses a node that has no state of its cluster yet.
   Result<std::string> header =
-      begin_snapshot_file(b->view.get(), node->identity, parts.clock->wall_ms(), &b->frames);
+      begin_snapshot_file(b->view.get(), node->identity, !gate.options().stores_plaintext,
+                          parts.clock->wall_ms(), &b->frames);
   if (!header) return header.status();
   if (Status s = b->is_for_etcd ? begin_etcd_database(b) : Status(); !s.ok()) return s;
   if (!b->database) b->piece = std::move(*header);

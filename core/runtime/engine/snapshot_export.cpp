@@ -19,14 +19,16 @@ Status omit_session_secret(kv::View* view, wire::SnapshotFrames* frames) {
 
 }  // namespace
 
-Result<std::string> begin_snapshot_file(kv::View* view, const Identity& node, uint64_t wall_ms,
+Result<std::string> begin_snapshot_file(kv::View* view, const Identity& node, bool is_encrypted,
+                                        uint64_t wall_ms,
                                         std::optional<wire::SnapshotFrames>* frames) {
   const Result<kv::AppliedMark> mark = view->applied();
   if (!mark) return mark.status();
   const Result<kv::Revisions> revisions = kv::read_revisions(*view);
   if (!revisions) return revisions.status();
-  const Result<wire::SnapshotFileHeader> header = file_header(*mark, *revisions, node, wall_ms);
+  Result<wire::SnapshotFileHeader> header = file_header(*mark, *revisions, node, wall_ms);
   if (!header) return header.status();
+  header->is_node_encrypted = is_encrypted;
   std::string encoded = wire::encode_snapshot_file_header(*header);
   const Status omitted =
       omit_session_secret(view, &frames->emplace(view, wire::snapshot_file_chain(encoded)));
@@ -34,10 +36,10 @@ Result<std::string> begin_snapshot_file(kv::View* view, const Identity& node, ui
   return encoded;
 }
 
-Status export_snapshot_file(kv::View* view, const Identity& node, uint64_t wall_ms,
-                            const std::function<Status(Bytes)>& sink) {
+Status export_snapshot_file(kv::View* view, const Identity& node, bool is_encrypted,
+                            uint64_t wall_ms, const std::function<Status(Bytes)>& sink) {
   std::optional<wire::SnapshotFrames> frames;
-  Result<std::string> piece = begin_snapshot_file(view, node, wall_ms, &frames);
+  Result<std::string> piece = begin_snapshot_file(view, node, is_encrypted, wall_ms, &frames);
   if (!piece) return piece.status();
   KVS_ASSERT(frames.has_value());
   for (;; piece->clear()) {

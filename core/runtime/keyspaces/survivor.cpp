@@ -32,8 +32,8 @@ Status read_survivor(const Survivor& survivor, const Replica::Process& process,
   Identity identity = survivor.node;
   identity.cluster = survivor.predecessor.cluster;
   identity.id = survivor.id;
-  return use(
-      std::bind_front(export_snapshot_file, view->get(), identity, process.clock->wall_ms()));
+  return use(std::bind_front(export_snapshot_file, view->get(), identity, keys.keyring() != nullptr,
+                             process.clock->wall_ms()));
 }
 
 Result<raft::LogId> read_log_end(const ReplicaOptions& options, const KeyringFile& keys) {

@@ -370,13 +370,24 @@ Status check_may_join(const ProcessOptions& options, const wire::ClusterId& clus
 }
 
 Status check_may_decrypt(const std::string& folder, const seal::KeyPtr& key) {
-  if (!key || !read_restore_header(folder, key) || parse_plan(folder).contains("allow_plaintext"))
-    return Status();
+  if (!key || parse_plan(folder).contains("allow_plaintext")) return Status();
+  const Result<wire::SnapshotFileHeader> header = read_restore_header(folder, key);
+  if (!header || !header->is_node_encrypted) return Status();
   return invalid(fmt::format(
-      "the backup in {} is encrypted, but this node would store its values as plaintext: set "
-      "encryption.key on all nodes, or run the restore command again with --force "
+      "the backup in {} is of an encrypted cluster, but this node would store its values as "
+      "plaintext: set encryption.key on all nodes, or run the restore command again with --force "
       "--allow-plaintext",
       folder));
+}
+
+Status check_restore_keys(const ProcessOptions& options) {
+  if (!is_present(options.data_dir, wire::kRestoreFileName)) return Status();
+  const MasterKeys& keys = options.master_keys;
+  if (Status s = keys.key ? Status() : check_may_decrypt(options.data_dir, keys.restore_key);
+      !s.ok())
+    return s;
+  const bool restores = options.cluster.initial_members.empty() || is_first_member(options);
+  return restores ? read_restore_header(options).status() : Status();
 }
 
 std::string planned_settings(const std::string& folder) {

@@ -87,9 +87,11 @@ Status defer_restore(ProcessOptions* options);
 // --if-new, returns INVALID on the first initial member, and for the cluster that the file is from.
 Status check_may_join(const ProcessOptions& options, const wire::ClusterId& cluster);
 
-// For a node without encryption.  INVALID if `folder` has a file that is encrypted with `key`,
-// unless its plan allows plaintext.
+// For a node without encryption.  INVALID if `folder` has a file of an encrypted cluster that
+// is itself encrypted with `key`, unless its plan allows plaintext.
 Status check_may_decrypt(const std::string& folder, const seal::KeyPtr& key);
+// For a directory without node.json.  Reads the header of a waiting restore as a start would.
+Status check_restore_keys(const ProcessOptions& options);
 // Returns the arguments for keyspace.create that the plan in `folder` has, as a JSON object.
 std::string planned_settings(const std::string& folder);
 

@@ -112,7 +112,7 @@ TEST_CASE("malformed documents never become values") {
 }
 
 TEST_CASE("a list whose cursor does not advance terminates") {
-  Fixture f(json_reply(200, R"({"items":[{"key":"a"}],"cursor":"x"})"));
+  Fixture f(json_reply(200, R"({"items":[{"key":"a","value":""}],"cursor":"x"})"));
   ListOptions options;
   options.limit = 0;
   const auto result = f.client.list(options, [](const Item&) { return true; });

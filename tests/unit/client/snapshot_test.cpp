@@ -82,8 +82,8 @@ constexpr const char* kKeyspaces =
 CliResult save(const std::vector<std::string>& arguments, const Reply& reply,
                std::vector<SeenRequest>* seen = nullptr) {
   ScriptedServer server([&](const SeenRequest& request) {
-    if (request.path == "/api/v1/cluster/status") return json_reply(200, kStatus);
-    return request.path == "/api/v1/keyspaces" ? json_reply(200, kKeyspaces) : reply;
+    if (request.path.ends_with("/cluster/status")) return json_reply(200, kStatus);
+    return request.path.ends_with("/keyspaces") ? json_reply(200, kKeyspaces) : reply;
   });
   std::vector<std::string> all{"snapshot", "save", "--server", server.url(), "--timeout", "2s"};
   all.insert(all.end(), arguments.begin(), arguments.end());
@@ -104,7 +104,7 @@ TEST_CASE("save writes the received bytes and describes the snapshot") {
   CHECK((read_file(dir.at("f")) == bytes));
   CHECK(dir.count() == 1);
   REQUIRE_FALSE(seen.empty());
-  CHECK(seen.back().path == "/api/v1/admin/snapshot");
+  CHECK(seen.back().path == "/api/v1/keyspaces/default/admin/snapshot");
   CHECK(seen.back().query == "consistency=linearizable");
 
   const CliResult again = save({dir.at("f")}, binary(bytes), &seen);

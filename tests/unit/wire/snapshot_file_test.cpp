@@ -23,6 +23,7 @@ SnapshotFileHeader sample() {
   h.cluster.fill(7);
   h.node = 99;
   h.node_name = "node2";
+  h.is_node_encrypted = true;
   h.created_ms = 1'700'000'000'123;
   h.last = {{3}, {500}};
   h.revision = 41;
