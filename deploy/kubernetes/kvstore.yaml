@@ -165,7 +165,7 @@ spec:
             - {name: https, containerPort: 8081}
           startupProbe: {httpGet: {scheme: HTTPS, port: 8081, path: /livez/process}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 43200}
           livenessProbe: {httpGet: {scheme: HTTPS, port: 8081, path: /livez/process}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
-          readinessProbe: {httpGet: {scheme: HTTPS, port: 8081, path: /readyz}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3}
+          readinessProbe: {httpGet: {scheme: HTTPS, port: 8081, path: "/readyz?exclude=fenced"}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3}
           resources:
             limits:
               memory: 2Gi

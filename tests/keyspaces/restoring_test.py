@@ -132,7 +132,7 @@ def test_an_encrypted_cluster_needs_an_encrypted_node() -> None:
         node.settings["encryption.restore_key"] = f"file:{key}"
         restore_over(node, *restore)
         assert "--allow-plaintext" in refused_start(node)
-        check = subprocess.run([*node.command(), "--check-config"], capture_output=True, text=True, check=False)
+        check = subprocess.run([*map(str, node.command()), "--check-config"], capture_output=True, text=True, check=False)
         assert check.returncode == 1 and "--allow-plaintext" in check.stderr, check
         assert not any(b"value of" in path.read_bytes() for path in node.data_dir.rglob("*") if path.is_file())
         client(node, *restore, "--data-dir", node.data_dir, "--force", "--allow-plaintext")
