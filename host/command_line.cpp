@@ -418,6 +418,13 @@ std::vector<Status> check_variables(const char* const* variables, Config* config
   for (const Nameable& key : nameable_keys()) settings.push_back(key);
   const EncryptionConfig& keys = config->encryption;
   std::vector<Status> errors;
+  // A shell may have it for the client of a secured node.
+  for (const char* const* one = variables; *one != nullptr && !config->tls.has_files(); ++one) {
+    if (std::string_view text = *one; text.starts_with("KVSTORE_TLS=") && !text.ends_with('='))
+      errors.push_back(
+          invalid("KVSTORE_TLS is a variable of the client, so this node would serve no TLS: set "
+                  "tls.dir, or remove it"));
+  }
   for (const std::string& name : unknown_variables(variables)) {
     const std::string source = "env:" + name;
     if (source == keys.key || source == keys.old_key || source == keys.restore_key) continue;

@@ -147,6 +147,7 @@ struct EncryptionConfig {
   std::string key;
   std::string old_key;
   std::string restore_key;
+  bool allow_plaintext = false;
 };
 
 // The version of the configuration's format.

@@ -61,7 +61,7 @@ KVS_CONFIG_FIELDS(for_each_key, LimitsConfig, request_timeout_ms, key_bytes_max,
 KVS_CONFIG_FIELDS(for_each_key, SnapshotConfig, hold_ms, chunk_timeout_ms, finish_timeout_ms,
                   downloads_max, download_idle_ms)
 
-KVS_CONFIG_FIELDS(for_each_key, EncryptionConfig, key, old_key, restore_key)
+KVS_CONFIG_FIELDS(for_each_key, EncryptionConfig, key, old_key, restore_key, allow_plaintext)
 
 KVS_CONFIG_FIELDS(for_each_key, HistoryConfig, keep, keep_revisions, keep_ms, bytes_max)
 

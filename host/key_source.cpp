@@ -110,7 +110,9 @@ Status check_key_sources(const EncryptionConfig& config) {
     const Status one = check_key_source(source);
     if (!one.ok()) status = invalid(fmt::format("/encryption/{}: {}", name, one.message()));
   };
-  for_each_key(config, check);
+  check("key", config.key);
+  check("old_key", config.old_key);
+  check("restore_key", config.restore_key);
   return status;
 }
 

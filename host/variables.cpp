@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cctype>
+#include <utility>
 
 #include "host/spelling.hpp"
 
@@ -24,6 +25,9 @@ constexpr std::string_view kKnownVariables =
     " WATCH_TYPE ";
 // A variable with a word that begins like this is meant to protect something.
 constexpr std::string_view kProtectiveStems[] = {"AUDIT", "AUTH", "ENCRYPT", "TLS"};
+// Other programs use the first word for the second.
+constexpr std::pair<std::string_view, std::string_view> kAliases[] = {
+    {"SSL", "TLS"}, {"ENC", "ENCRYPTION"}, {"MASTER", "ENCRYPTION"}, {"NAME", "ID"}};
 
 // Returns {"AUTH", "REQUIRED"} for "auth.required".
 Words words_of(std::string_view name) {
@@ -57,10 +61,16 @@ bool is_part_of(const Words& part, const Words& whole) {
          });
 }
 
-bool shares_words(const Words& variable, Words setting) {
+bool shares_words(Words variable, Words setting) {
   if (is_part_of(variable, setting)) return true;
-  std::erase(setting, "FILE");  // users often give the content in place of the file
-  return is_part_of(setting, variable);
+  // Users often confuse a file, its folder and its content.
+  for (Words* words : {&variable, &setting}) {
+    if (words->size() > 1)
+      std::erase_if(*words, [](const std::string& word) {
+        return word == "FILE" || word == "PATH" || word == "DIR";
+      });
+  }
+  return variable == setting || is_part_of(setting, variable);
 }
 
 bool shares_protection(const Words& variable, const Words& setting) {
@@ -75,7 +85,9 @@ const Nameable* meant_setting(const std::string& name, const std::vector<Nameabl
   for (const Nameable& setting : settings) spellings.push_back(letters_of(setting.name));
   const auto closest = std::ranges::find(spellings, nearest(letters_of(name), spellings));
   if (closest != spellings.end()) return &*(settings.begin() + (closest - spellings.begin()));
-  const Words words = words_of(name);
+  Words words = words_of(name);
+  for (const auto& [alias, word] : kAliases)
+    std::ranges::replace(words, std::string(alias), std::string(word));
   for (const Nameable& setting : settings) {
     if (shares_words(words, words_of(setting.name))) return &setting;
   }

@@ -157,8 +157,14 @@ func (c *Client) mayReadStandby(ctx context.Context, s *search, read *call) bool
 	}
 	c.searches.Lock()
 	defer c.searches.Unlock()
+	isListed := func(server string) bool {
+		_, address, _ := strings.Cut(server, "//")
+		return slices.Contains(members, address)
+	}
+	// Behind a tunnel, its addresses mean other servers to this client.
+	isDirect := slices.ContainsFunc(s.serversWith(foundOnlyOwn), isListed)
 	for _, server := range unknown {
-		if _, address, _ := strings.Cut(server, "//"); slices.Contains(members, address) {
+		if isDirect && isListed(server) {
 			s.found[server] = foundOnlyOwn
 		}
 	}

@@ -5,6 +5,7 @@
 
 #include <fmt/format.h>
 
+#include "backup/agent/owners.hpp"
 #include "backup/store.hpp"
 #include "restore/moment.hpp"
 #include "run.hpp"
@@ -49,6 +50,8 @@ class BackupSelector {
   Result<Folders> candidates() const;
   Result<const BackupFolder*> newest_of(Folders folders) const;
   const StoredManifest* manifest_of(const BackupFolder& folder) const;
+  backup::Manifest siblings_of(const BackupFolder& folder) const;
+  Status check_has_default(const BackupFolder& chosen) const;
   Status add_others(const BackupFolder& chosen, uint64_t since_ms);
   const std::string& place() const { return result_.destination->name(); }
 
@@ -158,6 +161,26 @@ const StoredManifest* BackupSelector::manifest_of(const BackupFolder& folder) co
   return found == manifests_.rend() ? nullptr : &*found;
 }
 
+backup::Manifest BackupSelector::siblings_of(const BackupFolder& folder) const {
+  const StoredManifest* last =
+      folder.listed_by.empty() ? nullptr : manifest_of(folders_.at(folder.listed_by));
+  const bool is_listed = last != nullptr && last->keyspaces &&
+                         std::ranges::count(*last->keyspaces, folder.keyspace.cluster,
+                                            &backup::ManifestEntry::cluster) != 0;
+  return is_listed ? *last->keyspaces : backup::Manifest();
+}
+
+// Another keyspace must not stand in for a whole backup that has lost the folder of `default`.
+Status BackupSelector::check_has_default(const BackupFolder& chosen) const {
+  if (chosen.keyspace.name == "default" || !options_.cluster.empty()) return Status();
+  const auto owners =
+      backup::read_owners(*result_.destination, result_.contents.of(chosen.keyspace.cluster), {});
+  if (!owners || std::ranges::none_of(*owners, &backup::Owner::is_whole)) return owners.status();
+  return {Code::kNotFound, fmt::format("{} lacks the backup of the keyspace 'default': name "
+                                       "another with --keyspace, such as '{}'",
+                                       place(), chosen.keyspace.name)};
+}
+
 // Handles the other keyspaces that have files after `since_ms`.  An agent with --keyspace has
 // written them, or their manifest is lost.
 Status BackupSelector::add_others(const BackupFolder& chosen, uint64_t since_ms) {
@@ -193,12 +216,14 @@ Result<BackupSelection> BackupSelector::select() {
   if (!newest) return newest.status();
   const BackupFolder& chosen = **newest;
   result_.keyspaces = {chosen.keyspace};
+  result_.siblings = siblings_of(chosen);
   if (!options_.keyspace.empty()) return std::move(result_);
+  if (Status s = check_has_default(chosen); !s.ok()) return s;
   const StoredManifest* manifest = manifest_of(chosen);
   if (manifest != nullptr) {
     // An older manifest does not replace a damaged one, because it may list a deleted keyspace.
     if (!manifest->keyspaces) return manifest->keyspaces.status();
-    result_.keyspaces = *manifest->keyspaces;
+    result_.siblings = result_.keyspaces = *manifest->keyspaces;
     result_.is_whole = true;
   } else if (options_.all_keyspaces) {
     return Status(
@@ -221,9 +246,8 @@ Result<BackupSelection> select_backup(const Options& options, Io& io) {
 }
 
 Status check_backup_age(const BackupSelection& selected, const backup::ManifestEntry& keyspace) {
-  if (!selected.is_whole) return Status();
   uint64_t newest_ms = 0;
-  for (const backup::ManifestEntry& other : selected.keyspaces)
+  for (const backup::ManifestEntry& other : selected.siblings)
     newest_ms = std::max(newest_ms, backup_end_ms(selected.contents.of(other.cluster)));
   const uint64_t end_ms = backup_end_ms(selected.contents.of(keyspace.cluster));
   // Without a base, the command has a better message.

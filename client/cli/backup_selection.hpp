@@ -16,6 +16,8 @@ struct BackupSelection {
   // Never empty.  The settings of a keyspace are empty if no manifest has them.
   backup::Manifest keyspaces;
   bool is_whole = false;  // a manifest says that these are all keyspaces of a cluster
+  // All keyspaces of the manifest that lists them, even with --keyspace.  Empty if none does.
+  backup::Manifest siblings;
   // The keyspaces that have a backup of that time, although no manifest lists them.
   std::vector<std::string> unlisted;
 };

@@ -18,6 +18,7 @@
 #include "host/secret_file.hpp"
 #include "json_out.hpp"
 #include "progress.hpp"
+#include "restore/moment.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -229,6 +230,25 @@ Result<std::string> pruned_backup(const Options& options, const BackupSelection&
                              fmt::join(names, ", ")));
 }
 
+// An older base may be the only one that can be restored.  A verified one is never removed.
+Status check_newest_base(const Options& options, backup::Destination& destination,
+                         const backup::Catalog& catalog,
+                         const std::vector<backup::StoredFile>& removed) {
+  const auto is_removed = [&](const backup::BaseFile& base) {
+    return base.bytes != 0 &&
+           std::ranges::count(removed, catalog.path_of(base), &backup::StoredFile::path) != 0;
+  };
+  if (!catalog.verified.empty() || std::ranges::none_of(catalog.bases, is_removed)) return Status();
+  const Result<seal::KeyPtr> key = read_key_file(options);
+  if (!key) return key.status();
+  const auto skip = [](const auto&) { return Status(); };
+  const Status read =
+      restore::read_base(destination, catalog, catalog.bases.back(), *key, skip, skip).status();
+  if (read.ok()) return read;
+  return {read.code(),
+          "nothing was removed, because the newest base cannot be read: " + read.message()};
+}
+
 Status prune_folder(const Options& options, backup::Destination& destination,
                     const backup::Catalog& catalog, const std::string& name, Io& io) {
   const auto others = backup::read_owners(destination, catalog, {name});
@@ -239,6 +259,7 @@ Status prune_folder(const Options& options, backup::Destination& destination,
   }
   const std::vector<backup::StoredFile> files =
       backup::files_to_prune(catalog, *backup::parse_retention(options.backup.keep), *others);
+  if (Status s = check_newest_base(options, destination, catalog, files); !s.ok()) return s;
   const bool dry_run = options.backup.dry_run;
   if (Status s = dry_run ? Status() : backup::remove_files(destination, files); !s.ok()) return s;
   Json document{{"removed", !dry_run}, {"files", Json::array()}};
@@ -418,11 +439,10 @@ void add_backup_commands(CLI::App& app, Options& options) {
       ->type_name("FILE");
   CLI::App& prune = add_command(group, options, "prune", offline<run_backup_prune>,
                                 "Remove old backups (offline)");
-  for (CLI::App* command : {&list, &prune}) {
-    add_backup_source(*command, options);
-    command->add_option("--key-file", options.key_file, "Ignored: this command needs no key")
-        ->type_name("FILE");
-  }
+  for (CLI::App* command : {&list, &prune}) add_backup_source(*command, options);
+  list.add_option("--key-file", options.key_file, "Ignored: this command needs no key")
+      ->type_name("FILE");
+  add_backup_key(prune, options);
   add_all_keyspaces(list, options, "Show the newest period of each current keyspace")
       ->excludes("--periods-file");
   add_all_keyspaces(prune, options, "Prune every keyspace, even if KVSTORE_KEYSPACE is set");

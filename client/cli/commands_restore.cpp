@@ -28,12 +28,19 @@ constexpr size_t kDeletionsShownMax = 20;
 struct Backups : BackupSelection {
   restore::MomentReader reader(const backup::ManifestEntry& keyspace,
                                const restore::Moment& moment = {}) const {
-    return {destination.get(), contents.of(keyspace.cluster), key, moment};
+    return {destination.get(), contents.of(keyspace.cluster), key, moment, contents.clusters};
   }
 
   seal::KeyPtr key;
   bool is_single = true;  // the command prints the result of one keyspace, without its name
+  bool is_named = false;  // by --keyspace
 };
+
+// The agent had --keyspace, or is older than 0.4.0.
+void tell_of_missing_keyspaces(const Backups& backups, Io& io) {
+  if (backups.is_single && !backups.is_whole && !backups.is_named)
+    io.err << "The backup has only the keyspace 'default' of its cluster.\n";
+}
 
 template <Status (*Run)(const Options&, const Backups&, Io&)>
 Status with_backups(const Options& options, Io& io) {
@@ -44,7 +51,10 @@ Status with_backups(const Options& options, Io& io) {
   const bool has_one = selected->keyspaces.size() == 1;
   if (!has_one && (options.restore.revision || !options.as_keyspace.empty()))
     return invalid("the backup has several keyspaces: name one with --keyspace");
-  return Run(options, {std::move(*selected), *key, has_one && !options.all_keyspaces}, io);
+  return Run(
+      options,
+      {std::move(*selected), *key, has_one && !options.all_keyspaces, !options.keyspace.empty()},
+      io);
 }
 
 void warn_of_skipped(const restore::MomentReader& reader, Io& io) {
@@ -108,7 +118,7 @@ Result<restore::Moment> moment_of(const Options& options, const Backups& backups
                                   const backup::ManifestEntry& keyspace, Io& io) {
   const std::optional<uint64_t>& until_ms = options.restore.until_ms;
   restore::Moment moment{options.restore.revision, until_ms};
-  if (backups.is_single) return moment;
+  if (backups.is_single && (moment.revision || until_ms)) return moment;
   // After a slip in the time zone, the newest state would have the mistake that is being undone.
   if (until_ms.value_or(0) > tools::unix_time_ms())
     return invalid("--until is in the future: without a zone, its time is in UTC");
@@ -128,14 +138,16 @@ Result<restore::Moment> moment_of(const Options& options, const Backups& backups
 Status restore_one_keyspace(const Options& options, const Backups& backups, RestorePlan plan,
                             Io& io) {
   const backup::ManifestEntry& keyspace = backups.keyspaces.front();
-  restore::MomentReader reader =
-      backups.reader(keyspace, {options.restore.revision, options.restore.until_ms});
+  const Result<restore::Moment> moment = moment_of(options, backups, keyspace, io);
+  if (!moment) return moment.status();
+  restore::MomentReader reader = backups.reader(keyspace, *moment);
   plan.settings = keyspace.settings;
   RestoreTarget target(options);
   const auto keys = place_moment(&reader, backups.key, target.path(), plan, io);
   if (!keys) return keys.status();
   if (Status s = target.commit(io); !s.ok()) return s;
   warn_of_skipped(reader, io);
+  if (reader.has_catalog()) tell_of_missing_keyspaces(backups, io);
   if (options.format == Format::kJson) {
     print_json(restore_document(keyspace, reader, *keys, plan.revision), io.out);
     return Status();
@@ -358,8 +370,10 @@ Result<uint64_t> check_all_files(const Backups& backups, const backup::Catalog& 
   };
   const auto skip = [](const auto&) { return Status(); };
   for (auto base = catalog.bases.rbegin(); base != catalog.bases.rend(); ++base) {
-    Status s = restore::read_base(destination, catalog, *base, backups.key, skip, skip).status();
-    if (!count(s, base->name() != newest.name())) return s;
+    const auto read = restore::read_base(destination, catalog, *base, backups.key, skip, skip);
+    const bool is_old = base->name() != newest.name();
+    if (!count(read.status(), is_old)) return read.status();
+    if (read && !is_old && read->has_catalog) tell_of_missing_keyspaces(backups, io);
   }
   for (const backup::ChangeFile& file : catalog.changes) {
     Status s = backup::read_changes(destination, catalog, file, backups.key, skip);

@@ -111,6 +111,13 @@ Result<uint64_t> place_snapshot(const Options& options, SnapshotInput* source,
     return invalid(options.file + ": " + s.message());
   if (options.all_keyspaces && source->manifest().empty() && first.has_catalog())
     return source->named(invalid("it has only one keyspace of its cluster: omit --all-keyspaces"));
+  // Only the keyspace `default` has a catalog.
+  if (source->manifest().empty() && first.has_catalog() && options.keyspace != "default") {
+    if (!options.keyspace.empty())
+      return source->named(
+          invalid("it has only the keyspace 'default': omit --keyspace and KVSTORE_KEYSPACE"));
+    io.err << "The file has only the keyspace 'default' of its cluster.\n";
+  }
   if (Status s = plan.check_encryption(dir, key, first.header()->is_node_encrypted); !s.ok())
     return s;
   const Result<uint64_t> revision =
@@ -257,7 +264,7 @@ void add_snapshot_commands(CLI::App& app, Options& options) {
   add_convert_options(convert, options);
   for (CLI::App* command : {&restore, &convert}) {
     command->add_flag("--allow-outdated", options.restore.allows_outdated,
-                      "Accept a database of etcd without its write-ahead log");
+                      "Accept a database of etcd that may lack its newest writes");
   }
 }
 

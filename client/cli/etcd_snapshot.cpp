@@ -22,13 +22,15 @@ Result<etcd::State> load_etcd_file(const Options& options, const SnapshotInput& 
   }
   Result<etcd::File> file = source.open_etcd();
   if (!file) return file.status();
-  if (!file->is_snapshot() && source.etcd_wal()) {
-    if (Status s = etcd::check_wal(*file, *source.etcd_wal()); !s.ok()) return s;
-  } else if (!file->is_snapshot() && options.command != "snapshot status" &&
-             !options.restore.allows_outdated) {
-    return invalid(
-        "without its write-ahead log, a database lacks the newest writes of an etcd that was "
-        "killed: name its data directory, or pass --allow-outdated");
+  if (!file->is_snapshot() && options.command != "snapshot status" &&
+      !options.restore.allows_outdated) {
+    const Status whole =
+        source.etcd_wal()
+            ? etcd::check_wal(*file, *source.etcd_wal())
+            : invalid(
+                  "without its write-ahead log, a database lacks the newest writes of an etcd "
+                  "that was killed: name its data directory");
+    if (!whole.ok()) return Status(whole.code(), whole.message() + ", or pass --allow-outdated");
   }
   Progress progress(io, options.title());
   progress.set_total(0, "steps");
@@ -110,6 +112,8 @@ Status restore_etcd_file(const Options& options, const SnapshotInput& source,
                         count_text(summary.leases, "lease", io.out_is_terminal),
                         count_text(summary.users, "user", io.out_is_terminal), escape(path))
          << next_step(options, *revision, kStartAfterRestore);
+  if (!state->file().is_snapshot())
+    io.out << "A member may have been behind, so restore each one's: the newest is used.\n";
   if (summary.is_auth_on) io.out << "Auth is on, with the users and passwords of etcd.\n";
   if (key) io.out << "The copy is encrypted: set encryption.restore_key to its key.\n";
   return Status();

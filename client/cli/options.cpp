@@ -170,6 +170,10 @@ void explain_units(const CLI::App& app, bool is_terminal, std::vector<std::strin
 void add_unset_options(const CLI::App& app, std::vector<host::Nameable>* settings) {
   for (const CLI::Option* option : app.get_options()) {
     if (option->count() != 0) continue;
+    if (option->check_lname("key-file") && !option->get_envname().empty()) {
+      // The server's word for a key.  A copy must not stay plaintext because of it.
+      settings->push_back({"ENCRYPTION_KEY", "did you mean " + option->get_envname() + '?'});
+    }
     if (!option->get_envname().empty())
       settings->push_back(host::nameable_variable(option->get_envname()));
     for (const std::string& name : option->get_lnames()) {

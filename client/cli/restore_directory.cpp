@@ -13,6 +13,7 @@
 #include "display.hpp"
 #include "json_out.hpp"
 #include "kv/records/namespace_records.hpp"
+#include "kv/successor.hpp"
 #include "progress.hpp"
 #include "restore/keys.hpp"
 #include "seal/sealed_file.hpp"
@@ -27,10 +28,6 @@ namespace kvstore::cli {
 namespace {
 
 constexpr size_t kReplayBufferBytes = 256 << 10;
-// The clock that restored revisions follow.  It began with the year 2026.
-constexpr uint64_t kRevisionsPerMs = 100;
-constexpr uint64_t kRevisionEpochMs = 1'767'225'600'000;
-constexpr uint64_t kRevisionDayMs = 86'400'000;
 
 // Writes wire::kRestoreChangesName.  Lifecycle: open(), add() each change, commit().
 class ReplayOutput {
@@ -210,15 +207,8 @@ Result<uint64_t> new_revision(const Options& options, uint64_t newest,
     return invalid("--revision-gap " + std::to_string(gap) + " would exceed the maximum revision " +
                    std::to_string(wire::kRestoredRevisionMax) + ": use a smaller gap");
   }
-  const uint64_t lowest = newest + gap, now_ms = tools::unix_time_ms();
-  if (gap < wire::kRevisionGap) return lowest;
-  // A source that is ahead of the clock, as after a restore, advances with its own age instead.
-  const uint64_t age_ms =
-      taken_ms && *taken_ms <= now_ms ? now_ms - *taken_ms : now_ms % kRevisionDayMs;
-  const uint64_t wanted = std::max((now_ms - std::min(now_ms, kRevisionEpochMs)) * kRevisionsPerMs,
-                                   lowest + age_ms * kRevisionsPerMs);
-  // Half of the room remains for later restores, whatever the clock says.
-  return lowest + (wanted - lowest) % ((wire::kRestoredRevisionMax - lowest) / 2 + 1);
+  if (gap < wire::kRevisionGap) return newest + gap;
+  return kv::successor_revision(newest + gap, tools::unix_time_ms(), taken_ms);
 }
 
 std::string next_step(const Options& options, uint64_t revision, const std::string& for_cluster) {
@@ -273,6 +263,7 @@ Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan) {
   if (plan.allows_plaintext) document["allow_plaintext"] = true;
   if (!plan.settings.empty()) document["settings"] = Json::parse(plan.settings);
   if (plan.is_chosen) document["chosen"] = true;
+  if (plan.is_of_etcd) document["etcd"] = true;
   if (plan.is_of_etcd_member) document["etcd_member"] = true;
   if (plan.moment_revision != 0)
     document["moment"] = {{"revision", plan.moment_revision}, {"time_ms", plan.moment_time_ms}};
@@ -332,6 +323,7 @@ Status place_etcd_state(etcd::State* state, const seal::KeyPtr& key,
   status = write_plan(dir, {.fingerprint = *fingerprint,
                             .revision = revision,
                             .moment_revision = moment,
+                            .is_of_etcd = true,
                             .is_of_etcd_member = !state->file().is_snapshot()});
   return status.ok() ? file.commit(/*replace=*/true) : status;
 }

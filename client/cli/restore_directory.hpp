@@ -55,7 +55,8 @@ struct RestorePlan {
   bool if_new = false;  // the node may join an existing cluster instead
   // Of several initial members, the one with the newest moment restores its files.
   uint64_t moment_revision = 0, moment_time_ms = 0;
-  bool is_chosen = false;  // the operator named the moment, so a newer one must not replace it
+  bool is_chosen = false;   // the operator named the moment, so a newer one must not replace it
+  bool is_of_etcd = false;  // its clients may rely on the whole history
   bool is_of_etcd_member = false;  // another member's database may be newer
   std::string keyspaces = {};      // JSON, see wire/cluster_restore.hpp; empty: one keyspace
   std::string settings = {};       // likewise, for keyspace.create; empty: unknown

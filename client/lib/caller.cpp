@@ -393,7 +393,7 @@ Error Caller::timeout_error(const Call& call, const Progress& progress) const {
     return {ErrorKind::kUnreachable, "unreachable",
             "no primary has responded within " + std::to_string(timeout_.count()) +
                 " ms, and a standby may have old data: to accept that, use the consistency stale, "
-                "or name only the standby; " +
+                "or set the standby's cluster id; " +
                 join(progress.notes)};
   }
   // At the first call, another program on the port is a wrong setting rather than an outage.

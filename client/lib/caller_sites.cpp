@@ -35,17 +35,19 @@ void add_site(const Exchange& health, const Endpoint& server, Caller::Search* se
   }
 }
 
-void erase_members(const Exchange& status, std::vector<std::string>* addresses) {
+std::vector<std::string> member_addresses(const Exchange& status) {
+  std::vector<std::string> addresses;
   const auto document = parse_object(status.response.body);
   const Json* members = document ? find_array(*document, "members") : nullptr;
-  if (members == nullptr) return;
+  if (members == nullptr) return addresses;
   for (const Json& member : *members) {
     const Json* apis = find_object(member, "api_addresses");
     if (apis == nullptr) continue;
     for (const Json& address : *apis) {
-      if (address.is_string()) std::erase(*addresses, address.get<std::string>());
+      if (address.is_string()) addresses.push_back(address.get<std::string>());
     }
   }
+  return addresses;
 }
 
 }  // namespace
@@ -94,11 +96,15 @@ bool Caller::has_moved(Progress& progress) const {
 bool Caller::may_read_standby(Search search, const Progress& progress) {
   if (!search.unknown.empty()) {  // they may be its own members
     CancelState* const cancel = limits_.cancel ? &limits_.cancel->state() : nullptr;
-    erase_members(
-        ask_server(transport_.create(connections_[current_].endpoint(), shared_),
-                   "/api/v1/cluster/status",
-                   std::min<Deadline>(progress.deadline, Clock::now() + kSearchTimeout), cancel),
-        &search.unknown);
+    const Endpoint& server = connections_[current_].endpoint();
+    const std::vector<std::string> own = member_addresses(
+        ask_server(transport_.create(server, shared_), "/api/v1/cluster/status",
+                   std::min<Deadline>(progress.deadline, Clock::now() + kSearchTimeout), cancel));
+    const auto is_own = [&own](const std::string& one) {
+      return std::ranges::count(own, one) != 0;
+    };
+    // Behind a tunnel, its addresses mean other servers to this client.
+    if (is_own(server.authority())) std::erase_if(search.unknown, is_own);
   }
   if (!search.unknown.empty() || progress.moves != shared_.cluster->moves()) return false;
   if (search.sites == Sites::kSwitching) return search.is_demoted;

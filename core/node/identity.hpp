@@ -31,6 +31,7 @@ struct Identity {
   wire::Zone zone{};
   raft::NodeId former_id{};
   bool keeps_history = false;
+  bool allows_plaintext = false;  // without encryption, it may still join nodes that have it
 
   bool joined() const { return cluster != wire::ClusterId{}; }
 };

@@ -62,8 +62,10 @@ struct AuthOptions {
   bool allows_plaintext = false;
   bool stores_plaintext = false;  // there is no encryption at rest
   bool open_metrics = false;
-  bool empty_passwords = false;  // may log in, if the hash of one was imported
-  bool verifies_peers = true;    // false if their certificates are self-signed
+  // New hashes are bcrypt, and an empty password may log in if its hash was imported.
+  bool etcd_passwords = false;
+  bool exports_plaintext = false;  // encryption.allow_plaintext
+  bool verifies_peers = true;      // false if their certificates are self-signed
   // The Raft port is on the loopback interface, and that suffices for auth if all members are.
   bool trusts_loopback = false;
   bool warns_of_open_peers = false;  // once auth is on

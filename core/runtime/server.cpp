@@ -169,6 +169,8 @@ Status Server::Impl::load_identity() {
         std::pair{"transport", &options.transport}}) {
     identity.plugins.push_back(fmt::format("{}={}/{}", role, use->id, use->version));
   }
+  gate_resources.is_former_member = std::bind_front(&TransportHost::is_former_member, &host);
+  identity.allows_plaintext = options.node.allows_plaintext;
   if (const PluginUse use = encryption_plugin(options); file.sealed)
     identity.plugins.push_back(fmt::format("encryption={}/{}", use.id, use.version));
   return Status();

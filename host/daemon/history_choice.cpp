@@ -5,6 +5,7 @@
 #include "base/log.hpp"
 #include "runtime/data_dir/durable_file.hpp"
 #include "runtime/data_dir/identity_file.hpp"
+#include "runtime/replica/restore_file.hpp"
 #include "wire/etcd_guard.hpp"
 
 namespace kvstore::host {
@@ -12,14 +13,20 @@ namespace {
 
 constexpr const char* kHistoryFileName = "HISTORY";
 
-// Every release leaves the guard file if it runs with the compatibility etcd.
+// Returns true if the directory, which has no record yet, has the data of etcd's clients.
+bool seems_to_serve_etcd(const std::string& data_dir) {
+  const auto identity = node::runtime::read_identity(data_dir);
+  if (identity && !*identity) return node::runtime::is_restore_of_etcd(data_dir);
+  // Every release leaves the guard file if it runs with the compatibility etcd, or restores.
+  std::error_code ignored;
+  return identity && !(*identity)->restored_file &&
+         std::filesystem::is_regular_file(data_dir + '/' + wire::kEtcdGuardName, ignored);
+}
+
 std::string recorded_history(const std::string& data_dir) {
   const Result<std::string> text =
       node::runtime::read_whole_file(data_dir + '/' + kHistoryFileName);
-  std::error_code ignored;
-  const bool keeps =
-      text ? *text != "recent\n"
-           : std::filesystem::is_regular_file(data_dir + '/' + wire::kEtcdGuardName, ignored);
+  const bool keeps = text ? *text != "recent\n" : seems_to_serve_etcd(data_dir);
   return keeps ? "until_compacted" : "recent";
 }
 
@@ -27,9 +34,7 @@ std::string recorded_history(const std::string& data_dir) {
 
 void recall_history(Config* config) {
   HistoryConfig& history = config->history;
-  // A restore leaves the guard file too, in a directory that has not run yet.
-  const auto identity = node::runtime::read_identity(config->data_dir);
-  if (history.is_keep_named || !identity || !*identity) return;
+  if (history.is_keep_named) return;
   history.keep = recorded_history(config->data_dir);
   if (history.keep == "recent") return;
   config->warnings.push_back(

@@ -84,7 +84,7 @@ void set_limits(const Config& config, ProcessOptions* out) {
   out->snapshot_finish_timeout_ms = static_cast<uint32_t>(config.snapshot.finish_timeout_ms);
 }
 
-Result<std::string> hash_password_in(const std::string& file, uint64_t cost) {
+Result<std::string> hash_password_in(const std::string& file, uint64_t cost, bool for_etcd) {
   const Result<Secret> content = read_secret_file(file);
   if (!content) return content.status();
   std::string problem;
@@ -96,7 +96,7 @@ Result<std::string> hash_password_in(const std::string& file, uint64_t cost) {
             "log in with this password: save it as UTF-8 before root is created",
             file);
   }
-  return node::runtime::hash_password(*password, cost);
+  return node::runtime::hash_password(*password, cost, for_etcd);
 }
 
 Status set_auth(const Config& config, ProcessOptions* out) {
@@ -106,7 +106,8 @@ Status set_auth(const Config& config, ProcessOptions* out) {
   auth.client_certificates = config.tls.mode(KVS_TLS_CLIENTS) != KVS_TLS_OFF &&
                              config.tls.asks_clients() && config.tls.certificate_users;
   auth.verifies_peers = !config.tls.self_signed_peers;
-  auth.empty_passwords = config.compatibility == "etcd";
+  auth.etcd_passwords = config.compatibility == "etcd";
+  auth.exports_plaintext = config.encryption.allow_plaintext;
   auth.trusts_loopback =
       config.compatibility == "etcd" && parse_address(config.bind_address).value().is_loopback();
   auth.allows_plaintext = c.allow_plaintext;
@@ -126,7 +127,8 @@ Status set_auth(const Config& config, ProcessOptions* out) {
   }
   if (!c.required)
     return invalid("auth.root_password_file has no effect without auth.required: set both");
-  const Result<std::string> hash = hash_password_in(c.root_password_file, c.hash_cost);
+  const Result<std::string> hash =
+      hash_password_in(c.root_password_file, c.hash_cost, auth.etcd_passwords);
   if (!hash) return invalid("auth.root_password_file: " + hash.status().message());
   auth.root_password_hash = *hash;
   return Status();
@@ -249,6 +251,7 @@ Result<ProcessOptions> make_server_options(const Config& config, Loader* loader,
   out.cluster.peers = config.peers;
   out.cluster.bootstrap = config.bootstrap;
   out.cluster.cluster_token = config.initial_cluster_token;
+  out.node.allows_plaintext = config.encryption.allow_plaintext;
   out.node.hold_feature_level = config.hold_feature_level;
   for (const std::string& listed : config.initial_members) {
     const size_t equals = listed.find('=');

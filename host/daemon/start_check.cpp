@@ -1,5 +1,7 @@
 #include "host/daemon/start_check.hpp"
 
+#include <filesystem>
+
 #include "kv/types.hpp"
 #include "runtime/conversion/conversion.hpp"
 #include "runtime/data_dir/damage_mark.hpp"
@@ -13,6 +15,8 @@ namespace kvstore::host {
 Status check_data_dir(const node::runtime::ProcessOptions& options) {
   using namespace node::runtime;
   const std::string& dir = options.data_dir;
+  if (std::error_code ignored; std::filesystem::is_regular_file(dir, ignored))
+    return invalid(dir + " is not a directory: correct data_dir");
   const Result<std::optional<IdentityFile>> found = read_identity(dir);
   if (!found) return found.status();
   if (!*found) return check_restore_keys(options);
@@ -32,7 +36,8 @@ std::vector<std::string> upgrade_steps(const std::string& data_dir) {
   if ((*found)->sealed) {
     steps.emplace_back(
         "this node is encrypted, so 'backup run' and 'snapshot save' stop without --key-file, and "
-        "'mirror run' without an encrypted standby, unless they get --allow-plaintext");
+        "'mirror run' without an encrypted standby, unless they get --allow-plaintext; 'etcdctl "
+        "snapshot save' needs encryption.allow_plaintext");
   }
   if ((*found)->has_hosted) {
     steps.emplace_back(

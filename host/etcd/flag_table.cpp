@@ -108,7 +108,7 @@ constexpr FlagGroup kFlagGroups[] = {
      "set integrity.mode to verify and compare the members in the background"},
     {kIgnored, "feature-gates", "kvstore has no feature gates"},
     {kIgnored, "max-learners", "only the total of 64 members is limited"},
-    {kIgnored, "bcrypt-cost", "passwords are hashed with yescrypt; see auth.hash_cost"},
+    {kIgnored, "bcrypt-cost", "the cost is 5 more than auth.hash_cost"},
     {kIgnored, "client-cert-file client-key-file",
      "the JSON gateway needs no certificate of its own"},
     {kIgnored, "self-signed-cert-validity", "each start makes a new certificate"},

@@ -93,7 +93,7 @@ void check_emulated_version(const std::string& text) {
 }
 
 const char* snapshot_download(sdk::Options* given, bool etcd_rules) {
-  if (!given->boolean("etcd_snapshots", etcd_rules)) return "snapshot";
+  if (!given->boolean("etcd_snapshots", etcd_rules)) return "snapshot-for-etcd";
   const bool is_explicit = given->boolean("etcd_snapshots", false);
   return is_explicit ? "etcd-database" : "etcd-database-or-snapshot";
 }

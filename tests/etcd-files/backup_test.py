@@ -27,6 +27,8 @@ def test_both_stores_restore_it() -> None:
         root, restored = log_in(node, "root"), other.make_node("--bootstrap")
         root.lease.LeaseGrant(ID=7, TTL=60)
         assert is_for_etcd(root)
+        with RestoredEtcd(save(root)) as etcd:
+            equal(log_in(etcd, "alice").kv.Range(key=b"leased").count, 1)
         client("snapshot", "restore", save(root), "--keep-revisions", "--data-dir", restored.data_dir)
         restored.restart()
         for revision in 2, 3:

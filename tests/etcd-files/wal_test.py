@@ -60,6 +60,10 @@ def test_a_kill_matters_only_after_a_write() -> None:
         wait_for("a transaction", lambda: etcd.kv.Txn(success=[{"request_put": {"key": b"b"}}]))
         etcd.kill()
         check_refused(etcd, etcd.data_dir, "not stopped cleanly")
+        for spare in etcd.data_dir.glob("member/wal/*.tmp"):
+            spare.unlink()
+        check_refused(etcd, etcd.data_dir, "not stopped cleanly")
+        client("snapshot", "restore", etcd.data_dir, "--allow-outdated", "--data-dir", etcd.dir / "new")
 
 
 def test_a_stopped_etcd_is_accepted_after_requests_without_effect() -> None:

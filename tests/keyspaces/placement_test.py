@@ -142,3 +142,13 @@ def test_learners_get_no_replicas():
         client(first, "member", "add", voters[2].name, voters[2].raft_address, "--learner")
         for name in "a", "b":
             await_nodes(first, name, *voters[:2], learners[0])
+
+
+def test_the_replica_of_a_removed_node_is_replaced():
+    with Cluster() as cluster:
+        first, second, lost = cluster[0], add_host(cluster), add_host(cluster)
+        create(first, "events")
+        await_nodes(first, "events", first, second, lost)
+        lost.kill()
+        client(first, "member", "remove", lost.name, "--force")
+        await_nodes(first, "events", first, second, add_host(cluster))

@@ -145,6 +145,7 @@ def test_a_rival_recovery_stays_out():
         survivor.start()
         await_plan(rival, *lost)
         client(rival, "cluster", "recover", "--lost=node3,node4")
+        rival_revision = int(json.loads(client(rival, "--format=json", "put", "k", "rival"))["revision"])
         for node in survivor, rival:
             node.kill()
         shutil.rmtree(survivor.data_dir)
@@ -154,7 +155,7 @@ def test_a_rival_recovery_stays_out():
         client(survivor, "cluster", "recover", "--lost=node2,node3,node4")
         rival.start()
         wait_for("the rival to stop", lambda: b"was removed" in rival.http("GET", "/health")[1])
-        ok(survivor, "PUT", "/kv/k", b"v")
+        assert ok(survivor, "PUT", "/kv/k", b"v")["revision"] > rival_revision
 
 
 def test_a_damaged_survivor_needs_consent_and_keeps_its_keyspaces():

@@ -43,7 +43,22 @@ def test_a_restored_cluster_still_compacts() -> None:
         client(node, "snapshot", "restore", cluster.dir / "snapshot", "--data-dir", node.data_dir)
         for _ in range(2):
             node.restart()
+        (node.data_dir / "HISTORY").unlink(missing_ok=True)  # as after a restore by 0.3.0
+        node.restart()
         wait_for("a compaction", lambda: not keeps_history(node))
+
+
+def test_a_restore_of_etcd_keeps_the_history() -> None:
+    with Cluster(compatibility="etcd", settings=SHORT_HISTORY) as cluster:
+        node, file = cluster[0], cluster.dir / "etcd.db"
+        node.etcdctl("snapshot", "save", file)
+        node.stop()
+        shutil.rmtree(node.data_dir)
+        client(node, "snapshot", "restore", file, "--data-dir", node.data_dir)
+        forget_compatibility(node)
+        for _ in range(2):
+            node.restart()
+            assert keeps_history(node)
 
 
 def test_a_new_member_keeps_the_history() -> None:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from backup.agent import CLIENT, Agent, catalogs, new_key
 from harness import TIMEOUT, Cluster, Node, basic, equal, wait_for
-from spaces import client, create, encrypted_node, ok, refusal, refused_start, request, turn_auth_on
+from spaces import client, create, encrypted_node, ok, refusal, refused_start, request, run_client, turn_auth_on
 
 
 @contextlib.contextmanager
@@ -181,3 +181,63 @@ def test_two_restores_issue_different_revisions() -> None:
             node.restart()
             revisions.append(ok(node, "PUT", "/kv/k", "v")["revision"])
         assert revisions[0] < revisions[1] < 2**53, revisions
+
+
+def test_a_successor_s_revocations_hold() -> None:
+    with Cluster(settings={"auth.hash_cost": 1}) as cluster:
+        node, folder, password = cluster[0], cluster.dir / "backup", cluster.dir / "password"
+        login = "--user=root", "--password-file", password
+        turn_auth_on(cluster)
+        password.touch(0o600)
+        password.write_text("secret")
+        ok(node, "PUT", "/auth/users/deleted", {"password": "old", "roles": ["root"]})
+        with Agent(cluster, folder, *login) as agent:
+            agent.wait_log("stored a base")
+            agent.wait_saved(ok(node, "PUT", "/kv/k", "first")["revision"])
+            early = datetime.now(UTC).isoformat(timespec="milliseconds")
+            time.sleep(0.01)
+            ok(node, "PUT", "/auth/users/late", {"password": "old", "roles": ["root"]})
+            ok(node, "PUT", "/kv/k", "second")
+        first = node.status()["cluster_id"]
+        restore_over(node, "backup", "restore", "--from", folder, "--until", early)
+        node.restart()
+        with Agent(cluster, folder, *login) as agent:
+            agent.wait_log("stored a base")
+            ok(node, "DELETE", "/auth/users/deleted")
+            ok(node, "PUT", "/kv/k", "third")
+        restore_over(node, "backup", "restore", "--from", folder, "--cluster", first)
+        node.restart()
+        equal(ok(node.using(authorization=basic("late", "old")), "GET", "/kv/k?raw"), b"second")
+        equal(refusal(node.using(authorization=basic("deleted", "old")), "GET", "/kv/k")[0], 401)
+
+
+def test_no_keyspace_stands_in_for_another() -> None:
+    with Cluster() as cluster:
+        node, file, target = cluster[0], cluster.dir / "snapshot", ("--data-dir", cluster.dir / "new")
+        with backed_up(cluster) as folder:
+            client(node, "--keyspace=default", "snapshot", "save", file)
+        assert "only the keyspace 'default'" in client(node, "--keyspace=pay", "snapshot", "restore", file, *target, code=5)
+        shutil.rmtree(folder / node.status()["cluster_id"])
+        for command in ["verify"], ["restore", *target]:
+            assert "lacks the backup of the keyspace 'default'" in client(node, "backup", *command, "--from", folder, code=5)
+        client(node, "--keyspace=pay", "backup", "verify", "--from", folder)
+        assert "only the keyspace 'default'" in run_client(node, "snapshot", "restore", file, *target).stderr
+
+
+def test_prune_reads_the_base_that_stays() -> None:
+    with Cluster() as cluster:
+        node, folder = cluster[0], cluster.dir / "backup"
+        with Agent(cluster, folder, "--base=1s") as agent:
+            def has_two_bases() -> bool:
+                ok(node, "PUT", "/kv/k", "v")
+                return len(list(folder.glob("*/*.snapshot"))) > 1
+
+            agent.wait_until("two bases", has_two_bases)
+        bases, prune = sorted(folder.glob("*/*.snapshot")), ["backup", "prune", "--keep=last=1", "--from", folder]
+        intact = bases[-1].read_bytes()
+        bases[-1].write_bytes(bytes(len(intact)))
+        assert "nothing was removed" in client(node, *prune, code=5)
+        equal(sorted(folder.glob("*/*.snapshot")), bases)
+        bases[-1].write_bytes(intact)
+        client(node, *prune)
+        equal(list(folder.glob("*/*.snapshot")), bases[-1:])

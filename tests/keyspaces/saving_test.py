@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from backup.agent import CLIENT, Agent, catalogs, new_key
-from harness import TIMEOUT, Cluster, Node, equal, wait_for
-from spaces import client, create, encrypted_node, ok, run_client, turn_auth_on, with_listeners
+from harness import TIMEOUT, Cluster, Node, equal, fails, wait_for
+from spaces import client, create, encrypted_node, ok, request, run_client, turn_auth_on, with_listeners
 
 
 def add_keyspaces(node: Node, *names: str, **settings: Any) -> None:
@@ -151,3 +151,24 @@ def test_rclone_writes_private_files() -> None:
         with Agent(cluster, f"rclone::local:{folder}", wrapper=["sh", "-c", 'umask 022; exec "$@"', "-"]) as agent:
             agent.wait_log("stored a base")
         equal({path.stat().st_mode & 0o077 for path in folder.rglob("*")}, {0})
+
+
+def test_a_member_and_etcd_s_snapshots_need_encryption() -> None:
+    with encrypted_node() as cluster:
+        first, file = cluster[0], cluster.dir / "etcd.db"
+        ok(first, "PUT", "/kv/k", "secret value")
+        with fails("INVALID_ARGUMENT"):
+            list(first.maintenance.Snapshot())
+        plain = cluster.make_node("--peers", first.raft_address)
+        plain.start()
+        add = "member", "add", plain.name, plain.raft_address
+        request(first, "POST", "/cluster/nodes?timeout=1s", {"node_id": plain.name, "address": plain.raft_address})
+        wait_for("the refusal", lambda: "encryption.allow_plaintext" in first.log() + plain.log())
+        assert not any(b"secret value" in path.read_bytes() for path in plain.data_dir.rglob("*") if path.is_file())
+        plain.stop()
+        first.settings["encryption.allow_plaintext"] = plain.settings["encryption.allow_plaintext"] = True
+        first.restart()
+        first.etcdctl("snapshot", "save", file)
+        plain.start()
+        client(first, *add)
+        plain.wait_ready()

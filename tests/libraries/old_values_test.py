@@ -67,6 +67,16 @@ def test_a_standby_with_a_stopped_member_answers_its_own_clients() -> None:
             equal(run(protocol, west.nodes + east.nodes, "get app/go/k", OVERHEAD), (3, ""))
 
 
+def test_a_standby_behind_a_tunnel_does_not_own_the_primary_s_address() -> None:
+    with Cluster() as east, Cluster() as west:
+        lose_primary(east, west)
+        west[0].settings["apis.0.advertise"] = f"127.0.0.1:{east[0].http_port}"
+        west[0].restart()
+        with Clients(west, east, timeout=1) as clients:
+            clients.call("get", fails=["unavailable"])
+        equal(run("http", west.nodes + east.nodes, "get app/go/k", OVERHEAD), (3, ""))
+
+
 def test_a_copy_of_prefixes_is_a_standby() -> None:
     with Cluster() as east, Cluster() as west:
         put_all(east, "old")

@@ -23,7 +23,7 @@ def fence(old: Cluster, new: Cluster) -> None:
 
 def check_outdated(cluster: Cluster) -> None:
     for node in cluster.nodes:
-        for path in ("/kv/k", "/kv/k?consistency=lease", "/kv/missing", "/kv?prefix="):
+        for path in ("/kv/k", "/kv/k?consistency=lease", "/kv/missing", "/kv?prefix=", "/leases", "/leases/7"):
             equal(refusal(node, "GET", path), REPLACED)
         equal(refusal(node, "POST", "/txn", {"then": [{"op": "get", "key": "k"}]}), REPLACED)
         ok(node, "GET", "/kv/k?consistency=stale")

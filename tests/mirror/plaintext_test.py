@@ -7,18 +7,20 @@ from concurrent.futures import ThreadPoolExecutor
 
 from harness import Cluster, equal
 from keyspaces.spaces import encrypted_node
-from mirrors import Mirror, as_root, await_copy, copy_once, keys, mirror, ok, put, status, turn_auth_on
+from mirrors import Mirror, as_root, await_copy, client, copy_once, keys, mirror, ok, put, status, turn_auth_on
 
 ALLOW = "--allow-plaintext"
 
 
 def test_a_standby_needs_a_key_on_every_node() -> None:
     partly = encrypted_node(2)
-    del partly[1].settings["encryption.key"]
+    partly[1].settings["encryption.key"], partly[1].settings["encryption.allow_plaintext"] = "", True
     with encrypted_node() as source, partly, encrypted_node() as sealed:
         put(source, "secret")
         for flags in [], ["--force"], ["--prefix=s"]:
             assert ALLOW in mirror("run", source, partly, *flags, code=5)
+        assert ALLOW in client(partly[0], "mirror", "run", "--from", f"127.0.0.1:{source[0].http_port}",
+                               "--to", f"127.0.0.1:{partly[0].http_port}", code=5)
         equal((status(partly)["role"], keys(partly)), ("primary", []))
         copy_once(source, sealed)
         equal(keys(sealed), ["secret"])

@@ -170,7 +170,7 @@ TEST_CASE_FIXTURE(Fixture, "a bad placement is mended, unless the user has chose
   for (const char* name : {"free", "named"}) CHECK(zones(name) == "aab");
 }
 
-TEST_CASE_FIXTURE(Fixture, "a keyspace of an earlier version grows only if it filled its cluster") {
+TEST_CASE_FIXTURE(Fixture, "a keyspace of an earlier version grows with its cluster") {
   level = kv::kWantedReplicasLevel - 1;
   add_zones("aa");
   REQUIRE(create("full").ok());
@@ -179,14 +179,14 @@ TEST_CASE_FIXTURE(Fixture, "a keyspace of an earlier version grows only if it fi
   CHECK(mend() == 0);
   CHECK(catalog.encode()[0] == 1);
   level = kv::kWantedReplicasLevel;
-  CHECK(mend() == 0);
+  CHECK(mend() == 1);
   CHECK(catalog.encode()[0] == 4);
   catalog.version = 1;
   CHECK(**Catalog::decode({1, catalog.encode()}) == catalog);
   add_zones("aaaa");
-  CHECK(mend() == 1);
+  CHECK(mend() == 2);
   CHECK(zones("full") == "aaa");
-  CHECK(zones("small") == "a");
+  CHECK(zones("small") == "aaa");
 }
 
 TEST_CASE_FIXTURE(Fixture, "a creation that cannot succeed says why") {

@@ -10,10 +10,33 @@
 
 #include <nlohmann/json.hpp>
 
+#include "kv/types.hpp"
+
 namespace kvstore::tools {
 
 // The code of the refusal, which repeating cannot fix.
 inline constexpr const char* kPlaintextRefused = "plaintext_refused";
+
+inline nlohmann::json status_field(const nlohmann::json& object, const char* name) {
+  return object.contains(name) ? object[name] : nlohmann::json();
+}
+
+inline bool has_encryption(const nlohmann::json& node) {
+  return std::ranges::any_of(status_field(node, "plugins"), [](const nlohmann::json& plugin) {
+    return status_field(plugin, "role") == "encryption";
+  });
+}
+
+// Returns the name of a member that is known to have no encryption at rest, or "".
+inline std::string plaintext_member(const client::ClusterStatus& status) {
+  const auto document = nlohmann::json::parse(status.json, nullptr, false);
+  for (const nlohmann::json& member : status_field(document, "members")) {
+    if (status_field(member, "feature_level_max") >= kv::kRevocationLevel &&
+        !has_encryption(member))
+      return status_field(member, "node_id").dump();
+  }
+  return "";
+}
 
 // Returns true if the node that responds, or any member that it knows, has encryption at rest.  A
 // node of 0.3.0 tells only about itself, and only over HTTP while it has a leader.  An earlier one
@@ -23,20 +46,14 @@ inline client::Result<bool> is_encrypted(client::Client& client) {
   const auto status = client.status();
   if (!status) return status.error();
   const json document = json::parse(status->json, nullptr, false);
-  const auto field = [](const json& object, const char* name) {
-    return object.contains(name) ? object[name] : json();
-  };
-  const auto encrypts = [&](const json& node) {
-    return std::ranges::any_of(field(node, "plugins"), [&](const json& plugin) {
-      return field(plugin, "role") == "encryption";
-    });
-  };
-  const json node = field(document, "node");
-  if (encrypts(node) || std::ranges::any_of(field(document, "members"), encrypts)) return true;
-  const std::string version = field(node, "version").dump();
+  const json node = status_field(document, "node");
+  if (has_encryption(node) ||
+      std::ranges::any_of(status_field(document, "members"), has_encryption))
+    return true;
+  const std::string version = status_field(node, "version").dump();
   if (!version.starts_with("\"0.") || std::atoi(version.c_str() + 3) >= 4) return false;
   const auto mirror = client.mirror_json("");
-  if (mirror) return field(json::parse(*mirror, nullptr, false), "stores_plaintext") != true;
+  if (mirror) return status_field(json::parse(*mirror, nullptr, false), "stores_plaintext") != true;
   if (mirror.error().http_status == 404) return true;
   client::Error error = mirror.error();
   error.message = "cannot tell whether the cluster is encrypted, so pass --key-file or " +

@@ -24,9 +24,11 @@ constexpr uint64_t kEntryRecord = 2, kStateRecord = 3, kCrcRecord = 4, kSnapshot
 constexpr size_t kRecordType = 1, kRecordCrc = 2, kRecordData = 3, kSnapshotIndex = 1;
 constexpr size_t kEntryType = 1, kEntryIndex = 3, kEntryData = 4, kStateCommit = 3;
 constexpr size_t kPutLease = 3, kPutIgnoreValue = 5, kPutIgnoreLease = 6;
+// Field numbers of TxnRequest and RequestOp.
+constexpr size_t kTxnCompare = 1, kTxnSuccess = 2, kOpPut = 2;
 // Field numbers of InternalRaftRequest.
 constexpr uint64_t kRequestId = 1, kRequestHeader = 100;
-constexpr uint64_t kPutRequest = 4, kAlarmRequest = 10, kAuthDisableRequest = 1011;
+constexpr uint64_t kPutRequest = 4, kTxnRequest = 6, kAlarmRequest = 10, kAuthDisableRequest = 1011;
 // The v2 API, a range, a compaction, an alarm, a checkpoint of leases, a login, the queries of
 // users and roles, and the settings of the cluster.  A conversion needs none of them.
 constexpr uint64_t kIrrelevantRequests[] = {2,    3,    7,    10,   11,   1012, 1013,
@@ -49,11 +51,22 @@ WalRequest parse_wal_request(Bytes data) {
   return {};
 }
 
-// Only auth and alarms can refuse such a request.
-bool is_plain_put(const WalRequest& request) {
-  const auto put = request.field == kPutRequest ? parse_message(request.body) : std::nullopt;
-  return put && put->numbers[kPutLease] == 0 && put->numbers[kPutIgnoreValue] == 0 &&
-         put->numbers[kPutIgnoreLease] == 0;
+bool is_plain_put(Bytes encoded) {
+  const std::optional<Message> put = parse_message(encoded);
+  return !encoded.empty() && put && put->numbers[kPutLease] == 0 &&
+         put->numbers[kPutIgnoreValue] == 0 && put->numbers[kPutIgnoreLease] == 0;
+}
+
+// Returns true if only auth and alarms can keep the request from changing a key.
+bool is_certain_put(const WalRequest& request) {
+  if (request.field == kPutRequest) return is_plain_put(request.body);
+  const auto txn =
+      request.field == kTxnRequest ? parse_message(request.body, kTxnSuccess) : std::nullopt;
+  return txn && txn->strings[kTxnCompare].empty() &&
+         std::ranges::any_of(txn->repeated, [](Bytes encoded) {
+           const std::optional<Message> op = parse_message(encoded);
+           return op && is_plain_put(op->strings[kOpPut]);
+         });
 }
 
 // What the log has after the index of the database.  Lifecycle: read() each segment in order.
@@ -121,13 +134,13 @@ class WalTail {
     const WalRequest request = parse_wal_request(entry.strings[kEntryData]);
     may_have_refused_ |= request.field == kAlarmRequest || request.field == kAuthDisableRequest;
     if (std::ranges::count(kIrrelevantRequests, request.field) == 0)
-      writes_[index] = is_plain_put(request);
+      writes_[index] = is_certain_put(request);
   }
 
   const uint64_t applied_index_;
   uint32_t crc_ = 0;
   uint64_t commit_ = 0;
-  std::map<uint64_t, bool> writes_;  // by index; true for a plain put
+  std::map<uint64_t, bool> writes_;  // by index; true for a certain put
   bool may_have_refused_ = false, has_snapshot_ = false;
 };
 

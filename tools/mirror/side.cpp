@@ -155,17 +155,20 @@ client::Result<bool> needs_encryption(Side& side) {
 Failure check_encryption(Side& source, Side& standby) {
   const client::Result<bool> is_needed = needs_encryption(source);
   if (!is_needed || !*is_needed) return failure_of(is_needed);
+  const client::Result<client::ClusterStatus> status = standby.cluster().client().status();
+  if (!status) return status.error();
+  std::string plain = tools::plaintext_member(*status);
   std::vector<kv::MirrorSide> nodes = read_each_server(standby);
   nodes.push_back(standby.status());
   for (const kv::MirrorSide& node : nodes) {
-    if (!node.stores_plaintext) continue;
-    return refusal(
-        fmt::format("{} is encrypted, but {} is not: give its nodes encryption.key, or pass "
-                    "--allow-plaintext",
-                    source.address(), node.address),
-        tools::kPlaintextRefused);
+    if (node.stores_plaintext) plain = node.address;
   }
-  return std::nullopt;
+  if (plain.empty()) return std::nullopt;
+  return refusal(
+      fmt::format("{} is encrypted, but {} is not: give its nodes encryption.key, or pass "
+                  "--allow-plaintext",
+                  source.address(), plain),
+      tools::kPlaintextRefused);
 }
 
 Error open_standby_refusal() {

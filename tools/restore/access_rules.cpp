@@ -129,6 +129,25 @@ Status AccessRules::apply(const kv::SystemEvent& event) {
   return Status();
 }
 
+AccessRules AccessRules::with_changes(const AccessRules& before, const AccessRules& after) const {
+  AccessRules changed = *this;
+  if (after.settings.mode != before.settings.mode) changed.settings.mode = after.settings.mode;
+  const auto update = [&](auto AccessRules::*kind) {
+    for (const auto& [key, record] : before.*kind) {
+      const auto now = (after.*kind).find(key);
+      if (now == (after.*kind).end()) {
+        (changed.*kind).erase(key);
+      } else if (now->second != record) {
+        (changed.*kind)[key] = now->second;
+      }
+    }
+  };
+  update(&AccessRules::users);
+  update(&AccessRules::roles);
+  update(&AccessRules::keys);
+  return changed;
+}
+
 std::vector<kv::SystemEvent> revocations(const AccessRules& then, const AccessRules& later) {
   AccessRules wanted{then.settings, common_records(then.users, later.users),
                      common_records(then.roles, later.roles),

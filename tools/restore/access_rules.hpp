@@ -16,6 +16,8 @@ struct AccessRules {
   // CORRUPT if it is malformed.
   Status set(Bytes key, Bytes value);
   Status apply(const kv::SystemEvent& event);
+  // Returns a copy in which the records that differ between `before` and `after` are as in `after`.
+  AccessRules with_changes(const AccessRules& before, const AccessRules& after) const;
   bool operator==(const AccessRules&) const = default;
 
   kv::auth::Settings settings;

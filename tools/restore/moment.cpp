@@ -66,13 +66,15 @@ Result<BaseFacts> read_base(backup::Destination& destination, const backup::Cata
   if (status.ok()) status = named(reader.finish());
   if (status.ok()) status = named(check_base(reader, catalog, base));
   if (!status.ok()) return status;
-  return BaseFacts{reader.fingerprint(), reader.header()->is_node_encrypted};
+  return BaseFacts{reader.fingerprint(), reader.header()->is_node_encrypted, reader.has_catalog()};
 }
 
 MomentReader::MomentReader(backup::Destination* destination, backup::Catalog catalog,
-                           seal::KeyPtr key, const Moment& moment)
+                           seal::KeyPtr key, const Moment& moment,
+                           std::span<const backup::Catalog> others)
     : destination_(*destination),
       catalog_(std::move(catalog)),
+      others_(others),
       key_(std::move(key)),
       moment_(moment) {
   // Fix it now, so that a damaged or missing file cannot silently select an older state.
@@ -168,6 +170,7 @@ Result<BaseFacts> MomentReader::read_base(tools::ByteSink stored, PairSink pairs
         return delivered = pairs(pair);
       });
   if (!delivered.ok()) return delivered;
+  has_catalog_ = read && read->has_catalog;
   // An older base has older access rules, so a failure that may pass must not select it.
   if (read || read.status().code() == Code::kIo) return read;
   skipped_.push_back(read.status().message());
@@ -259,7 +262,7 @@ Result<MomentReader::KnownRules> MomentReader::read_newest_rules() {
   return known;
 }
 
-Status MomentReader::read_revocations(EventSink sink) {
+Status MomentReader::read_own_revocations(EventSink sink) {
   const auto lacks = [](const std::string& after) {
     return Status(
         Code::kConflict,
@@ -275,10 +278,43 @@ Status MomentReader::read_revocations(EventSink sink) {
   if (has_rules_gap_ && (has_later_base ? newest->access != access_ : is_doubtful))
     return lacks(backup::time_text(rules_time_ms_));
   if (!newest->is_complete && newest->access.settings.revision != 0) return lacks("this moment");
-  for (kv::SystemEvent& event : revocations(access_, newest->access)) {
+  return revoke(newest->access, sink);
+}
+
+Status MomentReader::revoke(const AccessRules& later, EventSink sink) {
+  for (kv::SystemEvent& event : revocations(access_, later)) {
     event.revision = revision_;
     has_revocations_ = true;
+    if (Status s = access_.apply(event); !s.ok()) return s;
     if (Status s = sink(event); !s.ok()) return s;
+  }
+  return Status();
+}
+
+// A successor may have been restored from an earlier moment, so only its own changes count.
+Result<AccessRules> MomentReader::with_changes_of(const backup::Catalog& successor) {
+  const auto skip = [](const auto&) { return Status(); };
+  MomentReader first(&destination_, successor, key_, {});
+  first.chain_ = successor.chain_of(successor.bases.front());
+  const Status read = first.read_base(skip, skip).status();
+  if (read.code() == Code::kIo) return read;
+  const AccessRules& before = first.base_rules_.access;
+  // A restore and a recovery keep the secret, and any other cluster has its own.
+  if (!read.ok() || before.settings.secret != access_.settings.secret) return access_;
+  const Result<KnownRules> after = first.read_newest_rules();
+  if (!after) return after.status();
+  return access_.with_changes(before, after->access);
+}
+
+Status MomentReader::read_revocations(EventSink sink) {
+  if (Status s = read_own_revocations(sink); !s.ok()) return s;
+  for (const backup::Catalog& other : others_) {
+    if (access_.settings.secret.empty() || other.cluster == catalog_.cluster ||
+        other.keyspace != catalog_.keyspace || other.bases.empty() ||
+        other.bases.front().time_ms < chain_.base.time_ms)
+      continue;
+    const Result<AccessRules> later = with_changes_of(other);
+    if (Status s = later ? revoke(*later, sink) : later.status(); !s.ok()) return s;
   }
   return Status();
 }

@@ -33,6 +33,7 @@ using EventSink = FunctionRef<Status(const kv::SystemEvent& event)>;
 struct BaseFacts {
   uint32_t fingerprint = 0;
   bool is_node_encrypted = false;  // as in its header
+  bool has_catalog = false;        // its cluster has had other keyspaces
 };
 
 // Reads and checks one base.  `stored` receives the bytes of the file, and `pairs` its content.
@@ -45,9 +46,10 @@ Result<BaseFacts> read_base(backup::Destination& destination, const backup::Cata
 // succeeded.
 class MomentReader {
  public:
-  // `destination` must outlive the reader.  `key` may be null.
+  // `destination` must outlive the reader, and so must `others`, which are all folders in it. `key`
+  // may be null.
   MomentReader(backup::Destination* destination, backup::Catalog catalog, seal::KeyPtr key,
-               const Moment& moment);
+               const Moment& moment, std::span<const backup::Catalog> others = {});
 
   // Chooses a chain and calls `attempt`, which must call read_changes() and read_base().  If one of
   // them finds an unusable file, repeats this without that file.  NOT_FOUND if no chain reaches the
@@ -75,6 +77,7 @@ class MomentReader {
   // latest at which the cluster is known to have had the resulting rules.
   bool has_all_rules() const { return has_all_rules_; }
   uint64_t rules_time_ms() const { return has_all_rules_ ? time_ms_ : rules_time_ms_; }
+  bool has_catalog() const { return has_catalog_; }  // as for its base
   // True if read_revocations() has delivered any.
   bool has_revocations() const { return has_revocations_; }
 
@@ -99,6 +102,9 @@ class MomentReader {
 
   Result<KnownRules> read_newest_base();
   Result<KnownRules> read_newest_rules();
+  Status read_own_revocations(EventSink sink);
+  Status revoke(const AccessRules& later, EventSink sink);
+  Result<AccessRules> with_changes_of(const backup::Catalog& successor);
   bool is_after_moment(const backup::Change& change) const;
   bool is_after_moment(const kv::SystemEvent& event) const;
   // Skips the file in later attempts if it is unusable.
@@ -107,6 +113,7 @@ class MomentReader {
 
   backup::Destination& destination_;
   backup::Catalog catalog_;  // without the skipped files
+  const std::span<const backup::Catalog> others_;
   const uint64_t end_ms_ = newest_time_ms(catalog_);
   const seal::KeyPtr key_;
   Moment moment_;
@@ -119,7 +126,7 @@ class MomentReader {
   KnownRules base_rules_;
   AccessRules access_;             // at the moment
   bool lacks_last_rules_ = false;  // a skipped file had rules that no later revision follows
-  bool has_all_rules_ = false, has_revocations_ = false;
+  bool has_all_rules_ = false, has_revocations_ = false, has_catalog_ = false;
   bool has_rules_gap_ = false;  // more is missing than the loss of the cluster explains
   uint64_t rules_time_ms_ = 0;
 };

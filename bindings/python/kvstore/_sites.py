@@ -98,7 +98,10 @@ class Sites:
             with suppress(KvstoreError):
                 members = (await Attempts(self._caller, status, scope).run()).get("members", ())
                 own = {address for member in members for address in member.get("api_addresses", {}).values()}
-                search.found.update({server: _Found.ONLY_OWN for server in search.found if server.authority in own})
+                listed = [server for server in search.found if server.authority in own]
+                # Behind a tunnel, its addresses mean other servers to this client.
+                if any(search.found[server] != _Found.UNKNOWN for server in listed):
+                    search.found.update(dict.fromkeys(listed, _Found.ONLY_OWN))
         return _Found.UNKNOWN not in search.found.values() and (search.result() == _Found.ONLY_OWN or search.is_demoted)
 
     async def _search(self, call: Call, scope: Scope, moves: int, validities: tuple[float, ...]) -> _Search:

@@ -97,8 +97,10 @@ export class Sites {
       const status = new Failover(this.caller, { method: "GET", path: "/cluster/status", signal, lane, timeoutMs, deadline });
       const { members = [] } = await status.run<Status>().catch((): Status => ({}));
       const own = members.flatMap(({ api_addresses = {} }) => Object.values(api_addresses));
-      for (const server of unknownOf(search)) {
-        if (own.includes(server.split("//")[1])) search.found.set(server, ONLY_OWN);
+      const listed = [...search.found.keys()].filter((server) => own.includes(server.split("//")[1]));
+      // Behind a tunnel, its addresses mean other servers to this client.
+      if (listed.some((server) => search.found.get(server) === ONLY_OWN)) {
+        for (const server of unknownOf(search)) if (listed.includes(server)) search.found.set(server, ONLY_OWN);
       }
     }
     return !unknownOf(search).length && (resultOf(search) === ONLY_OWN || Boolean(search.isDemoted));

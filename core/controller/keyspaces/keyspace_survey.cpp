@@ -306,6 +306,9 @@ Placement::Findings Survey::findings(const Catalog& catalog, const Membership& m
         found.may_stay.insert(replica.id);
       if (state == "lost" && can_spare(keyspace, replica.node_name, members))
         found.lost_spares.insert(replica.id);
+      if (members.is_removed(replica.node) &&
+          std::ranges::count(members.admissions(), replica.node_name, &Admission::name) == 0)
+        found.orphans.insert(replica.id);
     }
     for (const ReplicaInfo& replica : keyspace.replicas) {
       const auto room = found.room_bytes.find(replica.node);

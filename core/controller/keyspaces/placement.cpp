@@ -47,15 +47,15 @@ Status check_count(uint64_t replicas) {
 
 }  // namespace
 
-// Earlier versions did not record whether a number was given.  A keyspace that leaves nodes unused
-// may be small on purpose, so only one that fills its cluster grows with it.
+// Earlier versions did not record whether a number was given.  A small keyspace may be so only
+// because its cluster was, so it grows.
 Placement::Placement(Catalog* catalog, std::vector<Host> hosts, uint32_t feature_level)
     : catalog_(*catalog),
       hosts_(std::move(hosts)),
       remembers_(feature_level >= kv::kWantedReplicasLevel) {
   for (Keyspace& keyspace : catalog_.keyspaces) {
     if (keyspace.wanted != 0) continue;
-    want(&keyspace, keyspace.staying(), keyspace.staying() >= count_eligible(hosts_, catalog_));
+    want(&keyspace, keyspace.staying(), /*grows=*/true);
   }
 }
 
@@ -306,9 +306,19 @@ void Placement::mend() {
     return !replica.leaving && found_.sound_voters.contains(replica.id);
   };
   for (Keyspace& keyspace : catalog_.keyspaces) {
+    replace_orphan(&keyspace);
     if (!std::ranges::all_of(keyspace.replicas, is_sound)) continue;
     if (!grow(&keyspace) && !keyspace.is_pinned) spread(&keyspace);
   }
+}
+
+void Placement::replace_orphan(Keyspace* keyspace) {
+  const auto orphan = std::ranges::find_if(keyspace->replicas, [this](const ReplicaInfo& r) {
+    return !r.leaving && found_.orphans.contains(r.id) &&
+           std::ranges::count(hosts_, r.node_name, &Host::name) == 0;
+  });
+  if (orphan == keyspace->replicas.end() || !check_quorum(*keyspace).ok()) return;
+  if (const Host* to = best_host(*keyspace, orphan->id)) (void)move_replica(keyspace, *orphan, *to);
 }
 
 // Returns true if it has added a replica.

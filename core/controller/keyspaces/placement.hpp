@@ -30,12 +30,13 @@ class Placement {
 
   // The results of a survey.  A missing entry imposes no restriction.
   struct Findings {
-    std::set<raft::NodeId> lost_replicas;         // whose files are gone
-    std::set<raft::NodeId> lost_spares;           // lost, but not needed for a majority
-    std::set<raft::NodeId> sound_voters;          // with a leader, and not in a dispute
-    std::set<raft::NodeId> may_stay;              // leaving replicas whose move can be cancelled
-    std::map<uint64_t, Status> lost_quorums;      // by group: why it cannot carry out a move
-    std::map<uint64_t, uint64_t> copy_bytes;      // by group
+    std::set<raft::NodeId> lost_replicas;     // whose files are gone
+    std::set<raft::NodeId> lost_spares;       // lost, but not needed for a majority
+    std::set<raft::NodeId> orphans;           // whose node was removed, and is not expected back
+    std::set<raft::NodeId> sound_voters;      // with a leader, and not in a dispute
+    std::set<raft::NodeId> may_stay;          // leaving replicas whose move can be cancelled
+    std::map<uint64_t, Status> lost_quorums;  // by group: why it cannot carry out a move
+    std::map<uint64_t, uint64_t> copy_bytes;  // by group
     std::map<raft::NodeId, uint64_t> room_bytes;  // by node, after the moves in progress
   };
   void set_findings(Findings findings) { found_ = std::move(findings); }
@@ -97,6 +98,7 @@ class Placement {
   const Host* host_of(raft::NodeId node) const;
   Risk risk_at(const Keyspace& keyspace, raft::NodeId node, raft::NodeId without = {}) const;
   Risk risk_of(const Keyspace& keyspace, const ReplicaInfo& replica) const;
+  void replace_orphan(Keyspace* keyspace);
   bool grow(Keyspace* keyspace);
   bool spread(Keyspace* keyspace);
   Result<const Host*> named_host(const std::string& name) const;

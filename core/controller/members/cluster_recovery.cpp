@@ -298,7 +298,9 @@ void ClusterRecovery::renew(const Plan& plan) {
   catalog.next_replica += kCounterGap;
   const wire::ClusterId old = ctx_.identity().cluster;
   auto state = std::make_unique<RenewedState>();
-  state->renewal = {cluster_id_text(old), {catalog.version + kCounterGap, catalog.encode()}};
+  state->renewal = {cluster_id_text(old),
+                    {catalog.version + kCounterGap, catalog.encode()},
+                    ctx_.ports().clock->wall_ms()};
   const raft::SnapshotMeta meta{{plan.term, plan.last.index + kIndexGap}, plan.configuration};
   node_.on_snapshot_staged({provisional_id(ctx_.identity().raft_address), plan.term, meta}, old,
                            std::move(state), [this](const Status& installed) {

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include <kvstore/sdk/text/host_port.hpp>
+
 #include <fmt/format.h>
 
 #include "base/log.hpp"
@@ -11,8 +13,13 @@ namespace {
 
 // An empty node forgets its cluster after this time without a leader.
 constexpr uint64_t kForgetClusterMs = 5'000;
-// The members of a cluster dial one that is down at least every 200 ms.
-constexpr uint64_t kListenForMembersMs = 600;
+
+// Members dial one that is down at least every 200 ms.  Across a network, each attempt may take
+// another second.
+uint64_t listen_for_members_ms(const std::string& own_address) {
+  const auto address = sdk::parse_host_port(own_address);
+  return address && address->is_loopback() ? 600 : 1'800;
+}
 
 }  // namespace
 
@@ -96,7 +103,9 @@ std::string Formation::why_not_alone(uint64_t now_ms) {
         caller.name, cluster_id_text(caller.cluster), ctx_.identity().name);
   });
   if (!listening_since_ms_) listening_since_ms_ = now_ms;
-  if (!why.empty() || now_ms - *listening_since_ms_ >= kListenForMembersMs) return why;
+  if (!why.empty() ||
+      now_ms - *listening_since_ms_ >= listen_for_members_ms(ctx_.identity().raft_address))
+    return why;
   return "listening for the members of an existing cluster before creating one";
 }
 

@@ -59,6 +59,11 @@ std::string wiped_advice(const std::string& name) {
                      name);
 }
 
+bool has_encryption(const std::vector<std::string>& plugins) {
+  return std::ranges::any_of(plugins,
+                             [](const std::string& one) { return one.starts_with("encryption="); });
+}
+
 // Checks that the older node supports the feature level of the other's cluster.
 Status check_versions(const std::string& old_name, uint32_t old_max, const std::string& other_name,
                       uint32_t other_min) {
@@ -112,6 +117,15 @@ Status validate_handshake(const Identity& self, const Membership& membership,
   if (Status s = check_versions(self.name, self.version_max, remote.name, remote.version_min);
       !s.ok())
     return s;
+  if (!self.joined() && !self.allows_plaintext && !has_encryption(self.plugins) &&
+      has_encryption(remote.plugins)) {
+    return {
+        Code::kIncompatible,
+        fmt::format("'{0}' is encrypted, but '{1}' would store its values as plaintext: empty the "
+                    "data directory of '{1}' and set encryption.key, or set "
+                    "encryption.allow_plaintext there",
+                    remote.name, self.name)};
+  }
   if (!self.joined()) return Status();
   if (membership.is_removed(id)) {
     return {Code::kClosed,

@@ -9,6 +9,7 @@
 #include "kv/range.hpp"
 #include "kv/records/lease_records.hpp"
 #include "kv/records/system_records.hpp"
+#include "kv/successor.hpp"
 
 namespace kvstore::kv {
 
@@ -28,7 +29,7 @@ Status renew_state(Store* store, const Renewal& renewal, const AppliedMark& mark
   };
   using enum WriteOp::Kind;
   const uint64_t last_revision = machine->revision;
-  machine->revision += kRevisionGap;
+  machine->revision = successor_revision(last_revision + kRevisionGap, renewal.wall_ms);
   machine->compact(machine->revision, /*watchable=*/false);
   add(kPut, kMachineKey, encode_machine(*machine));
   add(kPut, kCatalogKey, encode_catalog_record(renewal.catalog));

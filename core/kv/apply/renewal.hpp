@@ -11,6 +11,7 @@ namespace kvstore::kv {
 struct Renewal {
   std::string old_cluster_id;
   CatalogRecord catalog;
+  uint64_t wall_ms = 0;
 };
 
 // One atomic write leaves a gap in the revisions, makes the store a primary with a new timeline,

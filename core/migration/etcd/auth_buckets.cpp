@@ -92,11 +92,10 @@ void write_users(const auth::Rules& rules, Bytes root_hash, BoltWriter* bolt,
       report->warnings.emplace_back("root has no password: start etcd with --client-cert-auth");
   }
   bolt->end_bucket("authUsers");
-  if (!with_other_hash.empty()) {
-    report->warnings.push_back(with_names(
-        "etcd cannot check yescrypt password hashes, so these users need 'etcdctl user passwd'",
-        with_other_hash));
-  }
+  report_loss(
+      with_other_hash,
+      "etcd cannot check yescrypt password hashes, so these users need 'etcdctl user passwd'",
+      report);
   report_loss(with_keys,
               "etcd has no service keys, so these users need a password or a certificate", report);
 }

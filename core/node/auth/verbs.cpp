@@ -213,9 +213,8 @@ std::optional<uint64_t> maker_of_new_key(const VerbCall& call) {
 }
 
 // Returns true if the key ends with the user's password, because a thief of that may have made it.
-bool ends_with_password(const VerbCall& call, const ServiceKey& key, const User& user) {
-  return call.inputs.feature_level >= kv::kRevocationLevel && !user.password_hash.empty() &&
-         maker_of(key) == user.number;
+bool ends_with_password(const ServiceKey& key, const User& user) {
+  return !user.password_hash.empty() && maker_of(key) == user.number;
 }
 
 // Lists the key in the response, because the caller has not named it.
@@ -260,7 +259,7 @@ Result<Document> user_put(VerbCall* call) {
   Result<Document> out = with_created(old == nullptr, store_user(std::move(user), call));
   if (!out || !hash || old == nullptr || keeps_keys) return out;
   for (const auto& [id, key] : call->rules.service_keys()) {
-    if (ends_with_password(*call, *key, *old)) revoke_key(*key, call, &*out);
+    if (ends_with_password(*key, *old)) revoke_key(*key, call, &*out);
   }
   return out;
 }
@@ -287,7 +286,7 @@ Result<Document> user_delete(VerbCall* call) {
   for (const auto& [id, key] : call->rules.service_keys()) {
     if (key->user == user->number)
       call->erase(*key);
-    else if (ends_with_password(*call, *key, *user))
+    else if (ends_with_password(*key, *user))
       revoke_key(*key, call, &out);
   }
   return out;

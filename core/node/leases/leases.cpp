@@ -238,15 +238,23 @@ void Leases::keepalive(ControlPtr control) {
 }
 
 void Leases::list(ControlPtr control) {
-  confirm_leading(std::move(control), &Leases::serve_list);
+  confirm_current(std::move(control), &Leases::serve_list);
 }
 
 void Leases::get(ControlPtr control) {
-  confirm_leading(std::move(control), &Leases::serve_get);
+  confirm_current(std::move(control), &Leases::serve_get);
 }
 
 void Leases::get_ttl(ControlPtr control) {
-  confirm_leading(std::move(control), &Leases::serve_ttl);
+  confirm_current(std::move(control), &Leases::serve_ttl);
+}
+
+// A fenced store would report leases that its successor has ended.
+void Leases::confirm_current(ControlPtr control, Serve serve) {
+  const kv::MirrorStatePtr& role = ctx_.applied().mirror;
+  if (Status s = role ? role->check_readable() : Status(); !s.ok())
+    return reject(std::move(control), s);
+  confirm_leading(std::move(control), serve);
 }
 
 void Leases::confirm_leading(ControlPtr control, Serve serve) {

@@ -49,6 +49,7 @@ class Leases {
   uint64_t choose_id();
   void revoke_batch(ControlPtr control, uint64_t id, uint64_t deleted);
   using Serve = void (Leases::*)(ControlPtr);
+  void confirm_current(ControlPtr control, Serve serve);
   void confirm_leading(ControlPtr control, Serve serve);
   bool is_shared_with(const Control& control, uint64_t id) const;
   void check_writable(ControlPtr control, uint64_t id, const std::string& after, Serve serve);

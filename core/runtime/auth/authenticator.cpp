@@ -94,7 +94,7 @@ Authenticator::Authenticator(Parts parts, uint64_t hash_cost)
     : parts_(std::move(parts)),
       serial_(next_authenticator_serial()),
       fingerprint_key_(secure_random(kv::auth::kSecretBytes)),
-      unknown_user_hash_(make_hash_setting(hash_cost)) {}
+      unknown_user_hash_(make_hash_setting(hash_cost, parts_.etcd_passwords)) {}
 
 Identified Authenticator::identify(const kv::auth::Rules& rules, const kvs_call& call) {
   const Bytes text = plugin::to_bytes(call.credential);
@@ -179,7 +179,7 @@ Identified Authenticator::identify_password(const kv::auth::Rules& rules, Bytes 
   const size_t colon = pair.find(':');
   if (colon == 0 || colon > kv::auth::kNameBytesMax) return wrong_password();
   const Bytes name = Bytes(pair).substr(0, colon), password = Bytes(pair).substr(colon + 1);
-  if (password.empty() ? !parts_.empty_passwords : !kv::auth::is_valid_password(password))
+  if (password.empty() ? !parts_.etcd_passwords : !kv::auth::is_valid_password(password))
     return wrong_password();
 
   const kv::auth::User* user = rules.user(name);

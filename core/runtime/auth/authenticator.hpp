@@ -48,7 +48,7 @@ class Authenticator {
     uint64_t session_ms = 0;                  // the time by which use extends a session
     PasswordAttempts* attempts = nullptr;
     uint64_t group = 0;
-    bool empty_passwords = false;
+    bool etcd_passwords = false;
     bool allows_plaintext = false;
   };
   static constexpr size_t kCacheSlots = 1'024;  // per thread

@@ -48,6 +48,13 @@ bool is_root_without_key(const kv::auth::Rules& rules, const kv::auth::Caller& c
   return user != nullptr && user->name == kv::auth::kRootName && caller.service_key == 0;
 }
 
+bool is_of_former_member(const kvs_call& call, const GateResources& shared) {
+  constexpr Bytes kNode = "node:";
+  const Bytes principal = plugin::to_bytes(call.principal);
+  return principal.starts_with(kNode) && shared.is_former_member &&
+         shared.is_former_member(std::string(principal.substr(kNode.size())));
+}
+
 // Returns true for the requests that a copy serves however old its source's rules are.
 bool is_served_without_mirror(const kv::MirrorState& copy, const kv::auth::Rules& rules,
                               const kv::auth::Caller& caller, const Access& access) {
@@ -101,7 +108,7 @@ Gate::Gate(Parts parts, AuthOptions options)
       authenticator_(
           {[this] { return parts_.clock->now_ms(); }, [this] { return parts_.clock->wall_ms(); },
            parts_.cluster_id, options_.session_ms, &parts_.shared->attempts, parts_.group,
-           options_.empty_passwords, options_.allows_plaintext},
+           options_.etcd_passwords, options_.allows_plaintext},
           options_.hash_cost),
       first_catch_up_(parts_.catching_up, parts_.clock->now_ms()) {}
 
@@ -142,6 +149,11 @@ Verdict Gate::judge(const kvs_call& call, const Access& access, bool after_barri
       verdict.status = no_administrator(options_);
       verdict.pending = true;
     }
+    return verdict;
+  }
+  // Without auth, a certificate may be all that a client needs.
+  if (!enforces(rules) && !access.probe && is_of_former_member(call, *parts_.shared)) {
+    verdict.status = {Code::kUnauthenticated, "the client certificate belongs to a former member"};
     return verdict;
   }
   if (rules.mode() != kv::auth::Mode::kOff || call.credential.len != 0 || call.principal.len != 0)

@@ -215,7 +215,8 @@ void Gate::hash(const kv::auth::Caller& caller, std::string password, uint64_t d
                              done = std::move(done)](bool in_time) {
                               if (in_time) metrics_.hashed();
                               const Result<std::string> hashed =
-                                  in_time ? hash_password(password, options_.hash_cost)
+                                  in_time ? hash_password(password, options_.hash_cost,
+                                                          options_.etcd_passwords)
                                           : logins_waiting();
                               post([done, hashed] { done(hashed); });
                             });

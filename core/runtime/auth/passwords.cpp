@@ -29,19 +29,23 @@ std::string run_crypt(Bytes password, const std::string& setting) {
 
 }  // namespace
 
-std::string make_hash_setting(uint64_t cost) {
+std::string make_hash_setting(uint64_t cost, bool for_etcd) {
+  constexpr uint64_t kBcryptCostOffset = 5;  // so that our default gives that of etcd
   KVS_ASSERT(cost >= 1 && cost <= kYescryptCostMax);
   char setting[CRYPT_GENSALT_OUTPUT_SIZE];
-  const char* result = crypt_gensalt_rn("$y$", cost, secure_random(kSaltBytes).data(), kSaltBytes,
-                                        setting, sizeof setting);
+  const char* result =
+      crypt_gensalt_rn(for_etcd ? "$2b$" : "$y$", cost + (for_etcd ? kBcryptCostOffset : 0),
+                       secure_random(kSaltBytes).data(), kSaltBytes, setting, sizeof setting);
   KVS_ASSERT(result != nullptr);
   return setting;
 }
 
-Result<std::string> hash_password(Bytes password, uint64_t cost) {
+Result<std::string> hash_password(Bytes password, uint64_t cost, bool for_etcd) {
+  constexpr size_t kBcryptBytesMax = 72;  // it ignores the rest
   if (!is_valid_password(password))
     return invalid(fmt::format("a password must have 1 to {} bytes and no NUL", kPasswordBytesMax));
-  std::string hash = run_crypt(password, make_hash_setting(cost));
+  std::string hash =
+      run_crypt(password, make_hash_setting(cost, for_etcd && password.size() <= kBcryptBytesMax));
   if (!hash.empty()) return hash;
   return Status(Code::kBusy, "not enough memory to hash the password: lower auth.hash_cost");
 }

@@ -153,11 +153,17 @@ kvs_status engine_blob_open(void* ctx, const kvs_call* call, const char* what, k
   if (!c) return plugin::fill_error(err, c.status());
   const bool must_be_whole = Bytes(what) == "etcd-database-or-snapshot";
   const bool is_for_etcd = must_be_whole || Bytes(what) == "etcd-database";
-  if (Bytes(what) != "snapshot" && !is_for_etcd) {
+  const bool has_no_key = is_for_etcd || Bytes(what) == "snapshot-for-etcd";
+  if (Bytes(what) != "snapshot" && !has_no_key) {
+    return plugin::fill_error(err, Status(Code::kUnsupported,
+                                          "unknown download: use 'snapshot', 'snapshot-for-etcd', "
+                                          "'etcd-database' or 'etcd-database-or-snapshot'"));
+  }
+  if (const AuthOptions& given = engine.gate().options();
+      has_no_key && !given.stores_plaintext && !given.exports_plaintext) {
     return plugin::fill_error(
-        err,
-        Status(Code::kUnsupported,
-               "unknown download: use 'snapshot', 'etcd-database' or 'etcd-database-or-snapshot'"));
+        err, invalid("this node is encrypted, but the snapshot would not be: use 'kvstore-client "
+                     "snapshot save --key-file', or set encryption.allow_plaintext"));
   }
   if (engine.blobs_stopped()) {
     return plugin::fill_error(err, Status(Code::kCancelled, "the node is shutting down"));

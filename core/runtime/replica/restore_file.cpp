@@ -21,6 +21,7 @@
 #include "kv/records/lease_records.hpp"
 #include "kv/records/namespace_records.hpp"
 #include "kv/records/system_records.hpp"
+#include "kv/successor.hpp"
 #include "migration/format1.hpp"
 #include "runtime/auth/tokens.hpp"
 #include "runtime/data_dir/durable_file.hpp"
@@ -390,6 +391,10 @@ Status check_restore_keys(const ProcessOptions& options) {
   return restores ? read_restore_header(options).status() : Status();
 }
 
+bool is_restore_of_etcd(const std::string& folder) {
+  return parse_plan(folder).contains("etcd");
+}
+
 std::string planned_settings(const std::string& folder) {
   std::error_code ignored;  // the caller must not block on another kind of file
   if (!std::filesystem::is_regular_file(folder + "/" + wire::kRestorePlanName, ignored))
@@ -452,7 +457,9 @@ Result<RestoreFile> open_restore_source(std::string name, SnapshotSource source,
   file.path = std::move(name);
   file.header = *reader.header();
   file.fingerprint = reader.fingerprint();
-  file.revision = file.header.revision + wire::kRevisionGap;
+  // The source has written its header just now.
+  file.revision =
+      kv::successor_revision(file.header.revision + wire::kRevisionGap, file.header.created_ms);
   file.may_continue = std::move(may_continue);
   file.source = std::move(source);
   return file;

@@ -92,6 +92,8 @@ Status check_may_join(const ProcessOptions& options, const wire::ClusterId& clus
 Status check_may_decrypt(const std::string& folder, const seal::KeyPtr& key);
 // For a directory without node.json.  Reads the header of a waiting restore as a start would.
 Status check_restore_keys(const ProcessOptions& options);
+// Returns true if a restore of a file of etcd waits in `folder`.
+bool is_restore_of_etcd(const std::string& folder);
 // Returns the arguments for keyspace.create that the plan in `folder` has, as a JSON object.
 std::string planned_settings(const std::string& folder);
 

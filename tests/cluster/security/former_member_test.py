@@ -47,6 +47,9 @@ def test_is_refused_until_it_is_added_again() -> None:
         follower.restart()
         for node in leader, follower:
             equal(greet(node, pki, removed.name), UNAUTHENTICATED)
+        for name, status in (removed.name, 401), (follower.name, 200):
+            caller = leader.using(tls=pki.client(pki.node_certificate(name)))
+            equal(caller.http("GET", "/api/v1/kv")[0], status)
         leader.http("POST", "/api/v1/cluster/nodes?timeout=100ms",
                     {"node_id": removed.name, "address": removed.raft_address})
         wait_for("the admission", lambda: greet(leader, pki, removed.name) == 0)

@@ -20,7 +20,9 @@ def test_the_servers_refuse_them() -> None:
                 ("REQUIRE_AUTH", "auth.required="), ("AUTH", "auth.required="),
                 ("ENCRYPTION_KEY_FILE", "encryption.key="), ("ENCRYPT", "encryption.key="),
                 ("ROOT_PASSWORD", "auth.root_password_file="), ("TLS_CERT", "tls."),
-                ("STATE_OPTIONS_CACHE_BYTES", "state.options."), ("DATADIR", "KVSTORE_DATA_DIR?")]:
+                ("STATE_OPTIONS_CACHE_BYTES", "state.options."), ("DATADIR", "KVSTORE_DATA_DIR?"),
+                ("CONFIG_FILE", "KVSTORE_CONFIG?"), ("DATA_PATH", "KVSTORE_DATA_DIR?"), ("NODE_NAME", "KVSTORE_NODE_ID?"),
+                ("MASTER_KEY", "encryption.key="), ("SSL_CERT", "tls."), ("TLS", "tls.dir")]:
             sh.run("kvstore-server", ["--node-id=n"], 2, advice, {name: "true"})
             sh.run("kvstore-etcd", ["--check-config"], 2, advice, {name: "true"})
         equal([path.name for path in sh.dir.iterdir()], ["home"])
@@ -35,11 +37,12 @@ def test_the_client_refuses_them() -> None:
                 ("BACKUP_KEYFILE", "KVSTORE_BACKUP_KEY_FILE?"), ("KEY_FILE", "--key-file"),
                 ("BACKUP_KEY", "KVSTORE_BACKUP_KEY_FILE?"), ("KEYSAPCE", "KVSTORE_KEYSPACE?"),
                 ("BACKUP_ENCRYPTION_KEY", "KVSTORE_BACKUP_KEY_FILE?"), ("TLS_DIR", "KVSTORE_TLS?"),
+                ("ENCRYPTION_KEY_FILE", "KVSTORE_BACKUP_KEY_FILE?"), ("SNAPSHOT_KEY_FILE", "--key-file"),
                 ("TIMEOUT", "--timeout")]:
             sh.client(*save, code=2, text=advice, **{name: "x"})
         assert not (sh.dir / "file").exists()
-        sh.client(*save, "--timeout=1m", **SERVICES, TIMEOUT="1m", DATA_DIR="d", VERSION="1",
-                  ENCRYPTION_KEY="k", BACKUP_DIR="b")
+        sh.client(*save, "--timeout=1m", **SERVICES, TIMEOUT="1m", DATA_DIR="d", VERSION="1")
+        sh.client(*save[:2], "put", "k", "v", ENCRYPTION_KEY="k")
 
 
 def test_each_program_accepts_those_of_the_other() -> None:
@@ -51,5 +54,5 @@ def test_each_program_accepts_those_of_the_other() -> None:
 
         of_server = variables("kvstore-server", "")
         sh.client("completion", "bash", **of_server)
-        sh.check(**variables("kvstore-client", "", "backup run", "backup restore", "mirror run",
-                             "cert init"))
+        of_client = variables("kvstore-client", "", "backup run", "backup restore", "mirror run", "cert init")
+        sh.check(**of_client | {"TLS": ""})

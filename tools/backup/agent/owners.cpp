@@ -41,6 +41,7 @@ Result<Owner> read_owner(Destination& destination, const Catalog& catalog, const
   auto marker = sdk::parse_json<nlohmann::json>(text);
   if (!marker.is_object() || marker["format"] != kOwnerFormat) return owner;
   if (marker["key_check"].is_string()) owner.key_check = marker["key_check"].get<std::string>();
+  owner.is_whole = marker["whole"] == true;
   if (!marker["keep"].is_string()) return owner;
   if (const auto rules = parse_retention(marker["keep"].get<std::string>()))
     owner.retention = *rules;
@@ -51,6 +52,7 @@ Result<Owner> read_owner(Destination& destination, const Catalog& catalog, const
 
 Status record_owner(Destination& destination, const Catalog& catalog, const AgentOptions& options) {
   nlohmann::json marker = {{"format", kOwnerFormat}, {"key_check", make_key_check(options.key)}};
+  if (options.all_keyspaces) marker["whole"] = true;
   if (options.retention) marker["keep"] = retention_text(*options.retention);
   Status status =
       put_marker(destination, catalog.path_of(OwnerFile{options.name}), marker.dump() + "\n");

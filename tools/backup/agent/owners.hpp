@@ -15,6 +15,7 @@ struct Owner {
   std::string name;
   std::optional<Retention> retention;         // none: it keeps all files
   std::optional<std::string> key_check = {};  // none: unknown
+  bool is_whole = false;                      // it has all keyspaces of its cluster
 };
 
 // Stores the marker of this agent's backup, and removes that of the backup which it replaces.
