@@ -62,7 +62,7 @@ bool is_part_of(const Words& part, const Words& whole) {
 }
 
 bool shares_words(Words variable, Words setting) {
-  if (is_part_of(variable, setting)) return true;
+  if (is_part_of(variable, setting) || is_part_of(setting, variable)) return true;
   // Users often confuse a file, its folder and its content.
   for (Words* words : {&variable, &setting}) {
     if (words->size() > 1)

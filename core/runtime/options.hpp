@@ -134,6 +134,7 @@ struct ProcessOptions : ReplicaOptions {
   // Called on the raft thread with the names of the voters, at least after each change. May be
   // empty.
   std::function<void(const std::vector<std::string>&)> on_voters;
+  std::function<void(const Membership&)> on_membership;  // likewise
   // Called on a fatal error. The program should call Server::stop() and exit with an error.
   std::function<void(const Status&)> on_fatal;
   // Called during a restore, a repair or a recovery. The program must then call Server::restart().

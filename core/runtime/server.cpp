@@ -169,7 +169,6 @@ Status Server::Impl::load_identity() {
         std::pair{"transport", &options.transport}}) {
     identity.plugins.push_back(fmt::format("{}={}/{}", role, use->id, use->version));
   }
-  gate_resources.is_former_member = std::bind_front(&TransportHost::is_former_member, &host);
   identity.allows_plaintext = options.node.allows_plaintext;
   if (const PluginUse use = encryption_plugin(options); file.sealed)
     identity.plugins.push_back(fmt::format("encryption={}/{}", use.id, use.version));
@@ -233,6 +232,7 @@ void Server::Impl::on_view(const NodeView& view) {
   // Watches that were opened before the node joined would never see a change.
   if (!was_host_only && replica.engine()->is_host_only()) replica.cancel_streams();
   host.set_identity(view.identity, view.membership);
+  if (options.on_membership) options.on_membership(view.membership);
   if (options.on_voters) options.on_voters(view.voters);
   if (restart_options && !view.voters.empty()) {
     restart_options.reset();

@@ -26,6 +26,7 @@
 
 #include "base/commit.hpp"
 #include "base/log.hpp"
+#include "base/shared_value.hpp"
 #include "host/command_line.hpp"
 #include "host/daemon/config_watcher.hpp"
 #include "host/daemon/health_reporter.hpp"
@@ -278,12 +279,21 @@ void refresh_periodically(tls::Service* tls, boost::asio::steady_timer* timer) {
   });
 }
 
-// Tells the TLS service who the voters are, and the node when its certificate expires.
+// Tells the TLS service who the members are, and the node when its certificate expires.
 void connect_tls(tls::Service* tls, node::runtime::ProcessOptions* options) {
   if (tls->table() == nullptr) return;
   const auto guard = std::make_shared<tls::QuorumGuard>(options->name);
   options->on_voters = std::bind_front(&tls::QuorumGuard::set_voters, guard);
   tls->set_reload_check(std::bind_front(&tls::QuorumGuard::check, guard));
+  const auto members = std::make_shared<SharedValue<node::Membership>>();
+  members->store(std::make_shared<const node::Membership>());
+  options->on_membership = [members](const node::Membership& now) {
+    members->store(std::make_shared<const node::Membership>(now));
+  };
+  // The service checks this node's own files as those of a client too.
+  tls->set_former_members([members, own = options->name](const std::string& name) {
+    return name != own && members->load()->is_retired_name(name);
+  });
   options->node.certificate_problem = [tls] { return tls->expiry_problem(std::time(nullptr)); };
 }
 

@@ -43,7 +43,11 @@ void recall_history(Config* config) {
 }
 
 void record_history(const std::string& data_dir, const HistoryConfig& history) {
-  if (recorded_history(data_dir) == history.keep) return;
+  // The signs of etcd may not last, so only a record keeps the history for certain.
+  std::error_code ignored;
+  const bool is_certain = history.keep == "recent" ||
+                          std::filesystem::exists(data_dir + '/' + kHistoryFileName, ignored);
+  if (is_certain && recorded_history(data_dir) == history.keep) return;
   const Status status =
       node::runtime::write_durable_file(data_dir, kHistoryFileName, history.keep + '\n');
   if (!status.ok()) KVS_LOG(kWarn, "server", "cannot record history.keep: {}", status.message());

@@ -128,6 +128,10 @@ Result<std::string> client_principal(const Names& names, const Identity& id, con
   if (!patterns.empty() && !matches(names, patterns)) {
     return refused("has no name that matches tls.client_names");
   }
+  // Without auth, a certificate may be all that a client needs.
+  if (id.kind == Identity::Kind::kNode && policy.is_former_member &&
+      policy.is_former_member(id.name))
+    return refused("belongs to a former member");
   if (!policy.config.certificate_users) return std::string();
   if (id.kind == Identity::Kind::kUser) return "user:" + id.name;
   const bool is_node = id.kind == Identity::Kind::kNode ||

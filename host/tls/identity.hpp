@@ -1,6 +1,7 @@
 // Finds out whom a certificate identifies.  README.md has the rules.
 #pragma once
 
+#include <functional>
 #include <string>
 
 #include "host/tls/certificates.hpp"
@@ -12,6 +13,7 @@ namespace kvstore::host::tls {
 struct Policy {
   TlsConfig config;
   std::string cluster_name, node_name;
+  std::function<bool(const std::string& node)> is_former_member = {};  // may be empty
 };
 
 inline constexpr size_t kNameBytesMax = 128;

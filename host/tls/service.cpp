@@ -240,6 +240,10 @@ void Service::set_reload_check(ReloadCheck check) {
   if (impl_ != nullptr) impl_->reload_check = std::move(check);
 }
 
+void Service::set_former_members(std::function<bool(const std::string& node)> is_former_member) {
+  if (impl_ != nullptr) impl_->shared.policy.is_former_member = std::move(is_former_member);
+}
+
 void Service::refresh(int64_t now, bool requested) {
   if (impl_ == nullptr) return;
   impl_->reload(now, requested);

@@ -56,6 +56,8 @@ class Service {
 
   // refresh() calls `check` for files that have passed all other checks.
   void set_reload_check(ReloadCheck check);
+  // Refuses clients with the certificate of such a node.  Call it before the first session.
+  void set_former_members(std::function<bool(const std::string& node)> is_former_member);
 
   // Reloads the files if they have changed, ends connections whose certificate is no longer valid,
   // and warns of expiry once a day.  A failed reload is logged once, or again if `requested`.

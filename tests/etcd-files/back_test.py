@@ -12,7 +12,7 @@ from pathlib import Path
 from backup.agent import with_small_disks
 from contents import (ALL, PASSWORDS, add_users, check_later_writes, check_users, churn, client, fill, log_in,
                       observe, save)
-from harness import MIB, Cluster, Etcd, Stream, basic, equal, fails, wait_for
+from harness import MIB, Cluster, Etcd, Stream, basic, equal, fails
 from harness.restored_etcd import RestoredEtcd
 from mirror.mirrors import copy_once
 from releases.data_fixture import FIXTURES, unpacked
@@ -161,7 +161,7 @@ def test_snapshots_of_all_releases():
 
 
 def test_losses_are_named_and_no_user_gains_access():
-    with Cluster(compatibility="etcd") as cluster:
+    with Cluster(settings={"auth.allow_plaintext": True}) as cluster:
         node, password = cluster[0], secret_file(cluster.dir / "password", PASSWORDS["root"])
         add_users(node)
         for line in ("role add admin --capability backup", "role grant admin --access grant --prefix a",
@@ -212,15 +212,14 @@ def test_an_encrypted_node_serves_a_snapshot_for_both_stores():
     cluster = Cluster(compatibility="etcd", options={"etcd_snapshots": True})
     node, file = cluster[0], cluster.dir / "saved.db"
     node.settings["encryption.key"] = f"file:{key_file(cluster.dir / 'key')}"
+    node.settings["encryption.allow_plaintext"] = True
     with cluster, Cluster(0) as other:
         node.kv.Put(key=b"a", value=b"plaintext")
         add_users(node)
         with fails("PERMISSION_DENIED"):
             save(log_in(node, "alice"))
         node.using(authorization=basic("root", PASSWORDS["root"])).etcdctl("snapshot", "save", file)
-        wait_for("the warning", lambda: "root could not log in" in node.log())
-        password = secret_file(cluster.dir / "password", PASSWORDS["root"])
-        with RestoredEtcd(convert(file, "--root-password-file", password)["path"]) as etcd:
+        with RestoredEtcd(file) as etcd:
             equal(log_in(etcd, "root").kv.Range(key=b"a").kvs[0].value, b"plaintext")
         restored = other.make_node("--bootstrap")
         client("snapshot", "restore", file, "--data-dir", restored.data_dir)

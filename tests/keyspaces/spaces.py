@@ -123,6 +123,8 @@ def fill_small_disk(node, free_mib):
 
 def add_host(cluster):
     node = cluster.make_node("--peers", ",".join(one.raft_address for one in cluster.running()))
+    if key := cluster[0].settings.get("encryption.key"):
+        node.settings["encryption.key"] = key
     node.start()
     client(cluster[0], "member", "add", node.name, node.raft_address, "--host-only")
     node.wait_ready()

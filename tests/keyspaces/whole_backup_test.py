@@ -206,7 +206,7 @@ def test_old_and_omitted_keyspaces_are_named():
         assert "keyspace 'default': its backup ends at" in backup("verify", code=5)
         assert "pass --allow-outdated" in backup(*restore, "--skip-keyspace=idle", code=5)
         for command in restore, ["export"]:
-            assert "pass --allow-outdated" in backup(*command, "--keyspace=default", code=5)
+            assert "pass --allow-outdated" in client(node, "--keyspace=default", "backup", *command, "--from", folder, code=5)
 
 
 def test_each_keyspace_must_grant_access():

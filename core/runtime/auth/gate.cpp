@@ -48,13 +48,6 @@ bool is_root_without_key(const kv::auth::Rules& rules, const kv::auth::Caller& c
   return user != nullptr && user->name == kv::auth::kRootName && caller.service_key == 0;
 }
 
-bool is_of_former_member(const kvs_call& call, const GateResources& shared) {
-  constexpr Bytes kNode = "node:";
-  const Bytes principal = plugin::to_bytes(call.principal);
-  return principal.starts_with(kNode) && shared.is_former_member &&
-         shared.is_former_member(std::string(principal.substr(kNode.size())));
-}
-
 // Returns true for the requests that a copy serves however old its source's rules are.
 bool is_served_without_mirror(const kv::MirrorState& copy, const kv::auth::Rules& rules,
                               const kv::auth::Caller& caller, const Access& access) {
@@ -149,11 +142,6 @@ Verdict Gate::judge(const kvs_call& call, const Access& access, bool after_barri
       verdict.status = no_administrator(options_);
       verdict.pending = true;
     }
-    return verdict;
-  }
-  // Without auth, a certificate may be all that a client needs.
-  if (!enforces(rules) && !access.probe && is_of_former_member(call, *parts_.shared)) {
-    verdict.status = {Code::kUnauthenticated, "the client certificate belongs to a former member"};
     return verdict;
   }
   if (rules.mode() != kv::auth::Mode::kOff || call.credential.len != 0 || call.principal.len != 0)

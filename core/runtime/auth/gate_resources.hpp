@@ -3,8 +3,6 @@
 
 #include <array>
 #include <cstdint>
-#include <functional>
-#include <string>
 
 #include "node/ports.hpp"
 #include "runtime/auth/login_thread.hpp"
@@ -36,8 +34,6 @@ struct GateResources {
   Budgets blocked = budgets(kBlockedThreadsMax, kSourceBlockedThreadsMax);
   PasswordAttempts attempts;
   LoginThread login;
-  // Takes the name of a node.  Set it before the first request.
-  std::function<bool(const std::string&)> is_former_member;
 };
 
 }  // namespace kvstore::node::runtime

@@ -205,9 +205,4 @@ Result<std::unique_ptr<plugin::RxStream>> TransportHost::on_stream(const kvs_str
   return accept({info.from}, header);
 }
 
-bool TransportHost::is_former_member(const std::string& name) const {
-  const std::lock_guard lock(mutex_);
-  return membership_.is_retired_name(name);
-}
-
 }  // namespace kvstore::node::runtime

@@ -42,7 +42,6 @@ class TransportHost : public TransportPort, public plugin::TransportEvents {
         policy_(std::move(policy)) {}
 
   void set_policy(const MembershipPolicy& policy);
-  bool is_former_member(const std::string& name) const;
   // Sets this node's identity. Incoming connections are rejected with BUSY until open_for_peers().
   void set_identity(const Identity& identity, const Membership& membership);
   // Delivers events to `controller` and its Node on the raft thread, and incoming snapshots to

@@ -295,7 +295,9 @@ def test_turned_on_and_off_node_by_node():
         cluster[1].settings["state.plugin"] = "storage-sqlite"
         for node in cluster.nodes:
             rebuild(node, Key())
-        rebuild(cluster.followers()[0], None)
+        plain = cluster.followers()[0]
+        plain.settings["encryption.allow_plaintext"] = True
+        rebuild(plain, None)
 
 
 def client(*arguments, error=None):

@@ -2,6 +2,7 @@
 
 Method: a script makes the handshake of a node that claims to belong to the cluster.
 """
+import contextlib
 import socket
 import struct
 import uuid
@@ -47,9 +48,10 @@ def test_is_refused_until_it_is_added_again() -> None:
         follower.restart()
         for node in leader, follower:
             equal(greet(node, pki, removed.name), UNAUTHENTICATED)
-        for name, status in (removed.name, 401), (follower.name, 200):
-            caller = leader.using(tls=pki.client(pki.node_certificate(name)))
-            equal(caller.http("GET", "/api/v1/kv")[0], status)
+        ok(leader.using(tls=pki.client(pki.node_certificate(follower.name))), "GET", "/kv")
+        with contextlib.suppress(OSError):
+            status, _ = leader.using(tls=pki.client(pki.node_certificate(removed.name))).http("GET", "/api/v1/kv")
+            raise AssertionError(f"a former member got status {status} as a client")
         leader.http("POST", "/api/v1/cluster/nodes?timeout=100ms",
                     {"node_id": removed.name, "address": removed.raft_address})
         wait_for("the admission", lambda: greet(leader, pki, removed.name) == 0)

@@ -129,6 +129,7 @@ Administrator::Verb Administrator::edit_user(Policy* policy, size_t account) {
   }
   if (dice < 35) {
     edited.session = ++serial_;
+    edited.key = 0;  // the old password may have made it
     return {"auth.user.put", fmt::format(R"({{"name":"{}","password":"next"}})", name)};
   }
   if (dice < 70 && edited.key != 0)
