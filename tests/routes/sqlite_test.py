@@ -20,15 +20,15 @@ def change(node: Node, pattern: str, statement: str) -> None:
 def test_a_listing_of_keys_verifies_them() -> None:
     with Cluster(engine="sqlite") as cluster:
         node, listed = cluster[0], []
-        node.kv.Put(key=b"key-a", value=bytes(2000))
+        node.kv.Put(key=b"key-a", lease=node.lease.LeaseGrant(ID=7, TTL=600).ID)
         node.stop()
-        change(node, "state/*/state.db", "UPDATE kv SET key = CAST('key-b' AS BLOB) WHERE space = 0")
+        # Only a listing without values reads the keys of a lease.
+        change(node, "state/*/state.db", "UPDATE kv SET key = CAST(substr(key, 1, length(key) - 1) || 'b' AS BLOB) "
+                                         "WHERE space = 1 AND substr(key, -5) = CAST('key-a' AS BLOB)")
         node.start()
         node.wait_ready()
         with contextlib.suppress(grpc.RpcError):
-            listing = {"request_range": {"key": b"k", "range_end": b"l", "keys_only": True}}
-            done = node.kv.Txn(success=[listing, {"request_put": {"key": b"other"}}])
-            listed = [item.key for item in done.responses[0].response_range.kvs]
+            listed = list(node.lease.LeaseTimeToLive(ID=7, keys=True).keys)
         equal(listed, [])
         assert node.wait_exit() != 0 and "a pair is damaged" in node.log()
 
