@@ -6,7 +6,6 @@ import json
 import os
 import secrets
 import shutil
-import subprocess
 import time
 
 from harness import BUILD, MIB, Cluster, Program, basic, equal, wait_for
