@@ -114,6 +114,7 @@ Status restore_etcd_file(const Options& options, const SnapshotInput& source,
          << next_step(options, *revision, kStartAfterRestore);
   if (!state->file().is_snapshot())
     io.out << "A member may have been behind, so restore each one's: the newest is used.\n";
+  io.out << "If clients compact the history, give every node --compatibility etcd.\n";
   if (summary.is_auth_on) io.out << "Auth is on, with the users and passwords of etcd.\n";
   if (key) io.out << "The copy is encrypted: set encryption.restore_key to its key.\n";
   return Status();

@@ -25,4 +25,9 @@ inline uint64_t successor_revision(uint64_t lowest, uint64_t now_ms,
   return lowest + (wanted - lowest) % ((kBumpRevisionMax - lowest) / 2 + 1);
 }
 
+// Like that, for a recovery.  It stays below the later restores of its predecessor's backups.
+inline uint64_t recovered_revision(uint64_t last, uint64_t now_ms) {
+  return successor_revision(last + kRevisionGap, now_ms, now_ms - now_ms % 1'000);
+}
+
 }  // namespace kvstore::kv

@@ -105,6 +105,7 @@ Status Server::Impl::prepare_salvage() {
                                options.data_dir));
   }
   host.isolate();
+  options.auth.is_salvage = true;
   options.auth.stale_ms_max = 0;  // no leader will ever confirm the access rules
   // A salvage converts nothing.
   options.log = std::exchange(options.old_log, {}).value_or(options.log);

@@ -6,6 +6,7 @@
 #include <spawn.h>
 #include <sys/types.h>
 
+#define MFD_CLOEXEC 0x0001U
 #define RENAME_NOREPLACE 1
 #define RENAME_EXCHANGE 2
 #define RWF_DSYNC 0x2

@@ -504,6 +504,7 @@ int run(const CommandLine& line, const std::vector<std::string>& arguments) {
 
 // Prints all reasons for which the node would be less protected than its user expects.
 bool refuses_unsafe_settings(CommandLine* line) {
+  if (line->action == Action::kListPlugins) return false;
   std::vector<Status> errors = check_variables(environ, &line->config);
   if (line->action == Action::kRun || line->action == Action::kCheckConfig) {
     if (Status s = check_exposure(line->config); !s.ok()) errors.push_back(std::move(s));

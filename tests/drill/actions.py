@@ -19,6 +19,9 @@ LOADS = {"many": (12_000, 100), "medium": (32, 128 << 10), "large": (128, 128 <<
 
 def create(cluster, name, replicas):
     flags = [] if int(replicas) == UNSTATED else ["--replicas", replicas]
+    # A node that missed a deletion serves stale reads of the former keyspace under this name.
+    if (away := cluster.peers.cut_off) and not send(away, "GET", name, "/kv", consistency="stale", limit=1)[0]:
+        return False
     return (name not in cluster.ledgers
             and cluster.attempt("keyspace", "create", name, *flags)
             and adopt(cluster, name, {int(replicas)}))

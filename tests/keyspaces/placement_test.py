@@ -151,4 +151,6 @@ def test_the_replica_of_a_removed_node_is_replaced():
         await_nodes(first, "events", first, second, lost)
         lost.kill()
         client(first, "member", "remove", lost.name, "--force")
-        await_nodes(first, "events", first, second, add_host(cluster))
+        new = add_host(cluster)
+        await_nodes(first, "events", first, second, new)
+        client(first, "member", "replace", lost.name, new.name, "--wait")

@@ -230,9 +230,12 @@ def test_prune_reads_the_base_that_stays() -> None:
         with Agent(cluster, folder, "--base=1s") as agent:
             def has_two_bases() -> bool:
                 ok(node, "PUT", "/kv/k", "v")
-                return len(list(folder.glob("*/*.snapshot"))) > 1
+                return len(list(folder.glob("*/*.snapshot"))) > verified + 1
 
-            agent.wait_until("two bases", has_two_bases)
+            agent.wait_log("stored a base")
+            client(node, "backup", "verify", "--from", folder)
+            verified = len(list(folder.glob("*/*.snapshot")))
+            agent.wait_until("two further bases", has_two_bases)
         bases, prune = sorted(folder.glob("*/*.snapshot")), ["backup", "prune", "--keep=last=1", "--from", folder]
         intact = bases[-1].read_bytes()
         bases[-1].write_bytes(bytes(len(intact)))
@@ -240,4 +243,4 @@ def test_prune_reads_the_base_that_stays() -> None:
         equal(sorted(folder.glob("*/*.snapshot")), bases)
         bases[-1].write_bytes(intact)
         client(node, *prune)
-        equal(list(folder.glob("*/*.snapshot")), bases[-1:])
+        equal([base.exists() for base in bases[-2:]], [False, True])

@@ -137,3 +137,17 @@ def test_a_refused_salvage_does_not_advise_deleting_data():
         (node.data_dir / "SALVAGE").touch()
         message = refused_start(node)
         assert "try another node" in message and "empty" not in message, message
+
+
+def test_a_node_that_was_killed_while_it_was_new_is_readable():
+    with Cluster(2) as cluster:
+        node = cluster[0]
+        create(node, "young")
+        ok(node, "PUT", "/keyspaces/young/kv/k", "v")
+        for one in cluster.nodes:
+            one.kill()
+        for folder in node.data_dir, *node.data_dir.glob("replicas/young.*"):
+            (folder / "CATCHING_UP").touch()
+        (node.data_dir / "SALVAGE").touch()
+        node.start()
+        wait_for("the key", lambda: ok(node, "GET", "/keyspaces/young/kv/k?consistency=stale"))

@@ -51,7 +51,8 @@ inline client::Result<bool> is_encrypted(client::Client& client) {
       std::ranges::any_of(status_field(document, "members"), has_encryption))
     return true;
   const std::string version = status_field(node, "version").dump();
-  if (!version.starts_with("\"0.") || std::strtol(version.c_str() + 3, nullptr, 10) >= 4) return false;
+  if (!version.starts_with("\"0.") || std::strtol(version.c_str() + 3, nullptr, 10) >= 4)
+    return false;
   const auto mirror = client.mirror_json("");
   if (mirror) return status_field(json::parse(*mirror, nullptr, false), "stores_plaintext") != true;
   if (mirror.error().http_status == 404) return true;

@@ -279,8 +279,10 @@ void KeyspaceVerbs::replace(ControlPtr control) {
   auth::Arguments arguments(control->json);
   const std::string from = required_text(&arguments, "old");
   const std::string to = required_text(&arguments, "new");
+  // The replicas of a removed node may have been replaced already.
+  const bool was_member = ctx_.membership().is_retired_name(from);
   plan_moves(std::move(control), arguments.finish(),
-             [=](Placement* placement) { return placement->move_all(from, to); });
+             [=](Placement* placement) { return placement->move_all(from, to, was_member); });
 }
 
 void KeyspaceVerbs::drain(ControlPtr control) {

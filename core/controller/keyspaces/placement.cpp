@@ -252,7 +252,7 @@ bool Placement::shrink_for_drain(Keyspace* keyspace, const ReplicaInfo& old) {
   return true;
 }
 
-Status Placement::move_all(const std::string& from, const std::string& to) {
+Status Placement::move_all(const std::string& from, const std::string& to, bool was_member) {
   for (Keyspace& keyspace : catalog_.keyspaces) {
     if (!has_replica_on(keyspace, from)) continue;
     const Status quorum = check_quorum(keyspace);
@@ -267,7 +267,7 @@ Status Placement::move_all(const std::string& from, const std::string& to) {
   if (!moves_.empty()) return Status();
   if (!problem_.empty()) return {Code::kConflict, problem_, Reason::kQuorumLoss};
   // A misspelt name must not look like an empty node.
-  if (const Result<const Host*> host = named_host(from); !host) return host.status();
+  if (const Result<const Host*> host = named_host(from); !host && !was_member) return host.status();
   return to.empty() ? Status() : named_host(to).status();
 }
 
@@ -306,7 +306,7 @@ void Placement::mend() {
     return !replica.leaving && found_.sound_voters.contains(replica.id);
   };
   for (Keyspace& keyspace : catalog_.keyspaces) {
-    replace_orphan(&keyspace);
+    if (!keyspace.is_pinned) replace_orphan(&keyspace);
     if (!std::ranges::all_of(keyspace.replicas, is_sound)) continue;
     if (!grow(&keyspace) && !keyspace.is_pinned) spread(&keyspace);
   }

@@ -61,7 +61,7 @@ class Placement {
   // Moves every replica of the node, as move() does.  It need not be a member any more.
   // In a keyspace that has lost its quorum, it skips a lost replica.  A surviving one still gets
   // its move, so that a client that waits for the moves does not take the node for empty.
-  Status move_all(const std::string& from, const std::string& to);
+  Status move_all(const std::string& from, const std::string& to, bool was_member = false);
   // Moves every replica away, and chooses the node for no other until undrain().
   Status drain(const std::string& name);
   Status undrain(const std::string& name);

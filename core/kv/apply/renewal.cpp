@@ -29,7 +29,7 @@ Status renew_state(Store* store, const Renewal& renewal, const AppliedMark& mark
   };
   using enum WriteOp::Kind;
   const uint64_t last_revision = machine->revision;
-  machine->revision = successor_revision(last_revision + kRevisionGap, renewal.wall_ms);
+  machine->revision = recovered_revision(last_revision, renewal.wall_ms);
   machine->compact(machine->revision, /*watchable=*/false);
   add(kPut, kMachineKey, encode_machine(*machine));
   add(kPut, kCatalogKey, encode_catalog_record(renewal.catalog));

@@ -41,11 +41,11 @@ std::string make_hash_setting(uint64_t cost, bool for_etcd) {
 }
 
 Result<std::string> hash_password(Bytes password, uint64_t cost, bool for_etcd) {
-  constexpr size_t kBcryptBytesMax = 72;  // it ignores the rest
+  constexpr size_t kBcryptBytesMax = 72;  // with the final NUL; it ignores the rest
   if (!is_valid_password(password))
     return invalid(fmt::format("a password must have 1 to {} bytes and no NUL", kPasswordBytesMax));
   std::string hash =
-      run_crypt(password, make_hash_setting(cost, for_etcd && password.size() <= kBcryptBytesMax));
+      run_crypt(password, make_hash_setting(cost, for_etcd && password.size() < kBcryptBytesMax));
   if (!hash.empty()) return hash;
   return Status(Code::kBusy, "not enough memory to hash the password: lower auth.hash_cost");
 }

@@ -458,8 +458,7 @@ Result<RestoreFile> open_restore_source(std::string name, SnapshotSource source,
   file.header = *reader.header();
   file.fingerprint = reader.fingerprint();
   // The source has written its header just now.
-  file.revision =
-      kv::successor_revision(file.header.revision + wire::kRevisionGap, file.header.created_ms);
+  file.revision = kv::recovered_revision(file.header.revision, file.header.created_ms);
   file.may_continue = std::move(may_continue);
   file.source = std::move(source);
   return file;
