@@ -29,7 +29,7 @@ struct BackupFolder {
   uint64_t begin_ms = UINT64_MAX, end_ms = 0;  // these also count its first manifest
 };
 
-// Returns 0 if there is no base.
+// Returns the time at which the backup ends, or 0 without a base.
 uint64_t backup_end_ms(const backup::Catalog& catalog) {
   const Result<backup::Chain> chain = catalog.newest_chain();
   return chain ? chain->last_time_ms() : 0;

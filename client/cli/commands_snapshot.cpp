@@ -109,14 +109,17 @@ Result<uint64_t> place_snapshot(const Options& options, SnapshotInput* source,
   if (Status s = source->read(key, &progress, &first); !s.ok()) return s;
   if (Status s = first.check_feature_level(); !s.ok())
     return invalid(options.file + ": " + s.message());
-  if (options.all_keyspaces && source->manifest().empty() && first.has_catalog())
-    return source->named(invalid("it has only one keyspace of its cluster: omit --all-keyspaces"));
   // Only the keyspace `default` has a catalog.
-  if (source->manifest().empty() && first.has_catalog() && options.keyspace != "default") {
-    if (!options.keyspace.empty())
+  if (source->manifest().empty() && first.has_catalog()) {
+    if (options.all_keyspaces)
+      return source->named(
+          invalid("it has only one keyspace of its cluster: omit --all-keyspaces"));
+    if (options.keyspace.empty()) {
+      io.err << "The file has only the keyspace 'default' of its cluster.\n";
+    } else if (options.keyspace != "default") {
       return source->named(
           invalid("it has only the keyspace 'default': omit --keyspace and KVSTORE_KEYSPACE"));
-    io.err << "The file has only the keyspace 'default' of its cluster.\n";
+    }
   }
   if (Status s = plan.check_encryption(dir, key, first.header()->is_node_encrypted); !s.ok())
     return s;

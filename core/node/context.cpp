@@ -27,7 +27,6 @@ Context::Context(Options options, Identity identity, raft::Restored restored,
   identity_.version_max = options_.feature_level_max;
   identity_.holds_level = options_.hold_feature_level;
   identity_.keeps_history = options_.history == kKeepUntilCompacted;
-  identity_.allows_plaintext = options_.allows_plaintext;
   identity_.zone = options_.zone;
   identity_.version_min = std::max(wire::kVersionMin, applied.feature_level);
   set_applied(applied);

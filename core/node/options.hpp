@@ -29,7 +29,6 @@ struct Options {
   bool has_client_certificates = false;  // with which users can log in
   // The highest feature level that this node supports.  Tests lower it to run an older version.
   uint32_t feature_level_max = wire::kVersionMax;
-  bool allows_plaintext = false;    // see Identity
   bool hold_feature_level = false;  // see LevelRaiser
   // The largest message that every member accepts, in general and at the lowest feature level. Must
   // be equal on all nodes; only tests change them.

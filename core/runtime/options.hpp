@@ -64,9 +64,9 @@ struct AuthOptions {
   bool open_metrics = false;
   // New hashes are bcrypt, and an empty password may log in if its hash was imported.
   bool etcd_passwords = false;
-  bool is_salvage = false;         // no leader will ever confirm that the node has caught up
-  bool exports_plaintext = false;  // encryption.allow_plaintext
-  bool verifies_peers = true;      // false if their certificates are self-signed
+  bool is_salvage = false;              // no leader will ever confirm that the node has caught up
+  bool accepts_plaintext_data = false;  // encryption.allow_plaintext
+  bool verifies_peers = true;           // false if their certificates are self-signed
   // The Raft port is on the loopback interface, and that suffices for auth if all members are.
   bool trusts_loopback = false;
   bool warns_of_open_peers = false;  // once auth is on

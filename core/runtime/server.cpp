@@ -170,7 +170,7 @@ Status Server::Impl::load_identity() {
         std::pair{"transport", &options.transport}}) {
     identity.plugins.push_back(fmt::format("{}={}/{}", role, use->id, use->version));
   }
-  identity.allows_plaintext = options.node.allows_plaintext;
+  identity.allows_plaintext = options.auth.accepts_plaintext_data;
   if (const PluginUse use = encryption_plugin(options); file.sealed)
     identity.plugins.push_back(fmt::format("encryption={}/{}", use.id, use.version));
   return Status();

@@ -107,7 +107,7 @@ Status set_auth(const Config& config, ProcessOptions* out) {
                              config.tls.asks_clients() && config.tls.certificate_users;
   auth.verifies_peers = !config.tls.self_signed_peers;
   auth.etcd_passwords = config.compatibility == "etcd";
-  auth.exports_plaintext = config.encryption.allow_plaintext;
+  auth.accepts_plaintext_data = config.encryption.allow_plaintext;
   auth.trusts_loopback =
       config.compatibility == "etcd" && parse_address(config.bind_address).value().is_loopback();
   auth.allows_plaintext = c.allow_plaintext;
@@ -251,7 +251,6 @@ Result<ProcessOptions> make_server_options(const Config& config, Loader* loader,
   out.cluster.peers = config.peers;
   out.cluster.bootstrap = config.bootstrap;
   out.cluster.cluster_token = config.initial_cluster_token;
-  out.node.allows_plaintext = config.encryption.allow_plaintext;
   out.node.hold_feature_level = config.hold_feature_level;
   for (const std::string& listed : config.initial_members) {
     const size_t equals = listed.find('=');

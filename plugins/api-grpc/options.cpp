@@ -72,7 +72,7 @@ const char kOptionsSchema[] = R"json({
     "strict_reconfig_check": {"type": "boolean", "default": false,
       "description": "Refuse MemberAdd and MemberRemove until a majority of the voters have been connected for 5 s."},
     "etcd_snapshots": {"type": "boolean",
-      "description": "Whether etcdctl snapshot save delivers etcd's format, which etcdutl can read. By default, it does with etcd_rules, unless that loses data."},
+      "description": "Use etcd's format for etcdctl snapshot save, so that etcdutl can read the file. Default: on with etcd_rules, unless that format loses data."},
     "open_member_list": {"type": "boolean", "default": false,
       "description": "Serve etcd's MemberList without a user while auth is on, unless it is linearizable. Patroni 3.0.2 needs this."},
     "lease_refusals_in_body": {"type": "boolean", "default": false,

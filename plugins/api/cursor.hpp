@@ -23,8 +23,9 @@ inline constexpr std::string_view kCursorMark = "rev~";
 
 // Returns an empty string for an empty position, which means that no page follows.
 inline std::string make_cursor(const kvs_engine* engine, uint64_t revision, std::string position) {
+  if (position.empty()) return position;
   const uint32_t level = sdk::feature_level_of(engine).value_or(kCursorRevisionLevel);
-  if (position.empty() || level < kCursorRevisionLevel) return position;
+  if (level < kCursorRevisionLevel) return position;
   return std::string(kCursorMark) + std::to_string(revision) + "~" + position;
 }
 

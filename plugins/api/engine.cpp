@@ -200,18 +200,22 @@ Task<> read(Call& call, kvs_call caller, kvs_read_options options, OnReader fn, 
   }
 }
 
-Task<uint64_t> read_revision(Call& call, kvs_call caller, kvs_read_options options) {
-  uint64_t revision = 0;
-  const auto take = [&](const sdk::Reader& reader) { revision = reader.revision(); };
+Task<> read_even_if_fenced(Call& call, kvs_call caller, kvs_read_options options, OnReader fn) {
   try {
-    co_await read(call, exempted(caller), options, take);
-    co_return revision;
+    co_await read(call, caller, options, fn);
+    co_return;
   } catch (const EngineError& error) {
     if (error.code != "standby") throw;
   }
-  // A fenced store refuses after the barrier.  Its revision is still current, unlike its keys.
+  // A fenced store refuses after the barrier.  A stale read therefore misses none of its writes.
   options.consistency = KVS_READ_STALE;
-  co_await read(call, exempted(caller), options, take);
+  co_await read(call, caller, options, fn);
+}
+
+Task<uint64_t> read_revision(Call& call, kvs_call caller, kvs_read_options options) {
+  uint64_t revision = 0;
+  const auto take = [&](const sdk::Reader& reader) { revision = reader.revision(); };
+  co_await read_even_if_fenced(call, exempted(caller), options, take);
   co_return revision;
 }
 

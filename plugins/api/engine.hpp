@@ -41,6 +41,8 @@ Task<> run_blocking(Call& call, std::function<void()> fn);
 // Opens a reader for `fn`.  A revision that does not exist yet has the code "future_revision".
 Task<> read(Call& call, kvs_call caller, kvs_read_options options, OnReader fn,
             ReadCost cost = ReadCost::kSmall);
+// Like read(), but a fenced store does not refuse it.
+Task<> read_even_if_fenced(Call& call, kvs_call caller, kvs_read_options options, OnReader fn);
 // Returns the revision of a new reader.  No rate limit applies.
 Task<uint64_t> read_revision(Call& call, kvs_call caller, kvs_read_options options);
 // Returns the local revision for a new watch, or throws if the caller may not read `range`.  The

@@ -69,7 +69,7 @@ bool is_certain_put(const WalRequest& request) {
          });
 }
 
-// What the log has after the index of the database.  Lifecycle: read() each segment in order.
+// The log entries after the index of the database.  Lifecycle: read() each segment in order.
 class WalTail {
  public:
   explicit WalTail(uint64_t applied_index) : applied_index_(applied_index) {}

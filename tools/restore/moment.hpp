@@ -62,7 +62,7 @@ class MomentReader {
   // Call it after both.  Delivers the changes of access rules and namespaces between the base and
   // the moment, but none after one that may be missing.
   Status read_rules(EventSink sink);
-  // Call it last.  Delivers the events that take away the access which was revoked after the
+  // Call it last.  Delivers the revocations that followed the
   // moment.  CONFLICT if the backup lacks changes of the rules, before the moment or after it.
   Status read_revocations(EventSink sink);
 

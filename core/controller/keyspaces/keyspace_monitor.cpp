@@ -15,9 +15,7 @@ void KeyspaceMonitor::tick(uint64_t now_ms) {
   if (!ctx_.leads() || catalog_->keyspaces.empty()) {
     leaderless_.clear();
     unavailable_.clear();
-  } else if (now_ms >= next_survey_ms_ || surveyed_level_ != ctx_.applied().feature_level) {
-    // What an older keyspace should have depends on the nodes at the upgrade, see Placement.
-    surveyed_level_ = ctx_.applied().feature_level;
+  } else if (now_ms >= next_survey_ms_) {
     next_survey_ms_ = now_ms + kMonitorIntervalMs;
     take_survey(ctx_, local_, &forwarder_, next_survey_ms_,
                 std::bind_front(&KeyspaceMonitor::on_survey, this));

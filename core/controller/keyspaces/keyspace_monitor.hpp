@@ -34,7 +34,6 @@ class KeyspaceMonitor {
   KeyspaceVerbs& verbs_;
 
   uint64_t next_survey_ms_ = 0;
-  uint32_t surveyed_level_ = 0;
   std::set<std::string> leaderless_;  // in the last survey, which may have met an election
   std::set<std::string> unavailable_;
   std::set<std::pair<uint64_t, uint64_t>>

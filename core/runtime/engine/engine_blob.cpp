@@ -160,7 +160,7 @@ kvs_status engine_blob_open(void* ctx, const kvs_call* call, const char* what, k
                                           "'etcd-database' or 'etcd-database-or-snapshot'"));
   }
   if (const AuthOptions& given = engine.gate().options();
-      has_no_key && !given.stores_plaintext && !given.exports_plaintext) {
+      has_no_key && !given.stores_plaintext && !given.accepts_plaintext_data) {
     return plugin::fill_error(
         err, invalid("this node is encrypted, but the snapshot would not be: use 'kvstore-client "
                      "snapshot save --key-file', or set encryption.allow_plaintext"));

@@ -123,6 +123,12 @@ Status check_leftovers(const std::string& data_dir, bool first_start) {
                   data_dir, names->front()));
 }
 
+// The result is not an object if the plan cannot be read.
+nlohmann::json parse_plan(const std::string& folder) {
+  std::ifstream in(folder + "/" + wire::kRestorePlanName);
+  return nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
+}
+
 // Sets the revision and the changes that restore.json names for this file.
 Status read_plan(const std::string& data_dir, RestoreFile* file) {
   const std::string path = data_dir + "/" + wire::kRestorePlanName;
@@ -130,8 +136,7 @@ Status read_plan(const std::string& data_dir, RestoreFile* file) {
   file->revision = saved + wire::kRevisionGap;
   const bool has_changes = is_present(data_dir, wire::kRestoreChangesName);
   if (!has_changes && !is_present(data_dir, wire::kRestorePlanName)) return Status();
-  std::ifstream in(path);
-  const nlohmann::json plan = nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
+  const nlohmann::json plan = parse_plan(data_dir);
   if (plan.contains("format") && plan["format"].is_number_unsigned() &&
       plan["format"] > wire::kRestorePlanKeyspacesFormat)
     return newer_format(path, plan["format"].get<uint64_t>(), wire::kRestorePlanKeyspacesFormat);
@@ -270,12 +275,6 @@ Status put_lineage(plugin::Restore* restore, const RestoreFile& file, const Save
   return put_pairs(restore, {&pair, 1});
 }
 
-// The result is not an object if the plan cannot be read.
-nlohmann::json parse_plan(const std::string& folder) {
-  std::ifstream in(folder + "/" + wire::kRestorePlanName);
-  return nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
-}
-
 Result<wire::SnapshotFileHeader> read_restore_header(const std::string& folder,
                                                      const seal::KeyPtr& key) {
   RestoreFile file;
@@ -304,8 +303,7 @@ bool has_precedence(const ProcessOptions& options, const nlohmann::json& plan) {
 Result<wire::BackupMoment> read_moment(const ProcessOptions& options) {
   if (!is_present(options.data_dir, wire::kRestorePlanName)) return wire::BackupMoment();
   const std::string path = options.data_dir + "/" + wire::kRestorePlanName;
-  std::ifstream in(path);
-  const nlohmann::json plan = nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
+  const nlohmann::json plan = parse_plan(options.data_dir);
   if (!plan.is_object())
     return invalid(fmt::format("{} cannot be read: {}", path, restore_again(path)));
   if (has_precedence(options, plan) && (!plan.contains("if_new") || plan.contains("chosen")))

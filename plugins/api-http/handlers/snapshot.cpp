@@ -64,19 +64,6 @@ Tickets::Holder redeem_ticket(Context& context, const Request& request, const st
   return std::move(*holder);
 }
 
-// A fenced store must be saved too.  It refuses after the barrier, so a stale read misses nothing.
-Task<> read_even_if_fenced(Exchange& exchange, kvs_call call, kvs_read_options options,
-                           api::OnReader use) {
-  try {
-    co_await api::read(exchange, call, options, use);
-    co_return;
-  } catch (const EngineError& error) {
-    if (error.code != "standby") throw;
-  }
-  options.consistency = KVS_READ_STALE;
-  co_await api::read(exchange, call, options, use);
-}
-
 // The reader's revision includes every write acknowledged before the request. The snapshot is taken
 // at that revision or a later one.
 Task<> handle_download(Context& context, const Request& request, Exchange& exchange) {
@@ -101,7 +88,7 @@ Task<> handle_download(Context& context, const Request& request, Exchange& excha
     // Read the first piece now, while a failure can still be reported with its own HTTP status.
     has_more = file->read(kSnapshotPieceBytes, &response.body);
   };
-  co_await read_even_if_fenced(exchange, api::exempted(call), options, open);
+  co_await api::read_even_if_fenced(exchange, api::exempted(call), options, open);
   response.content_type = "application/octet-stream";
   response.more_bytes.reset();
   const std::string keyspace = request.group == 0 ? "" : std::string(request.keyspace) + '-';
