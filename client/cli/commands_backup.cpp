@@ -230,18 +230,15 @@ Result<std::string> pruned_backup(const Options& options, const BackupSelection&
                              fmt::join(names, ", ")));
 }
 
-// A base that is removed may be the newest one that can be restored.
+// If the newest base is damaged, the removed files may be the only way to the newest state.
 Status check_newest_base(const Options& options, backup::Destination& destination,
                          const backup::Catalog& catalog,
                          const std::vector<backup::StoredFile>& removed) {
-  uint64_t verified_ms = 0;
-  for (const backup::VerifiedFile& marker : catalog.verified)
-    verified_ms = std::max(verified_ms, marker.base_time_ms);
-  const auto is_removed = [&](const backup::BaseFile& base) {
-    return base.bytes != 0 && base.time_ms > verified_ms &&
-           std::ranges::count(removed, catalog.path_of(base), &backup::StoredFile::path) != 0;
-  };
-  if (std::ranges::none_of(catalog.bases, is_removed)) return Status();
+  const auto has_data = [](const backup::StoredFile& file) { return file.bytes != 0; };
+  if (std::ranges::none_of(removed, has_data) ||
+      std::ranges::count(catalog.verified, catalog.bases.back().time_ms,
+                         &backup::VerifiedFile::base_time_ms) != 0)
+    return Status();
   const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return key.status();
   const auto skip = [](const auto&) { return Status(); };

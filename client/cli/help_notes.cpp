@@ -277,8 +277,8 @@ base.  daily, weekly and monthly keep the last base of each of the latest N such
 that have one.  Prefer hours to last, because restarts and changes of users add bases.
 
 The newest verified base and its verified changes always stay, and so do files that another
-backup in the location keeps, or that are not part of a backup.  Before a base that is newer than
-the verified one goes, the newest is read, with --key-file if it is encrypted.
+backup in the location keeps, or that are not part of a backup.  Unless the newest base is verified,
+it is read first, with --key-file if it is encrypted.
 )"},
     {"backup verify", R"(
 --restore needs kvstore-server, and room for twice the data in TMPDIR.  The temporary server

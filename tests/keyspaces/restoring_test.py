@@ -225,17 +225,25 @@ def test_no_keyspace_stands_in_for_another() -> None:
 
 
 def test_prune_reads_the_base_that_stays() -> None:
+    check_prune(newer_bases=2)
+
+
+def test_prune_reads_it_before_it_removes_only_changes() -> None:
+    check_prune(newer_bases=1)
+
+
+def check_prune(newer_bases: int) -> None:
     with Cluster() as cluster:
         node, folder = cluster[0], cluster.dir / "backup"
         with Agent(cluster, folder, "--base=1s") as agent:
-            def has_two_bases() -> bool:
+            def has_newer_bases() -> bool:
                 ok(node, "PUT", "/kv/k", "v")
-                return len(list(folder.glob("*/*.snapshot"))) > verified + 1
+                return len(list(folder.glob("*/*.snapshot"))) >= verified + newer_bases
 
             agent.wait_log("stored a base")
             client(node, "backup", "verify", "--from", folder)
             verified = len(list(folder.glob("*/*.snapshot")))
-            agent.wait_until("two further bases", has_two_bases)
+            agent.wait_until("further bases", has_newer_bases)
         bases, prune = sorted(folder.glob("*/*.snapshot")), ["backup", "prune", "--keep=last=1", "--from", folder]
         intact = bases[-1].read_bytes()
         bases[-1].write_bytes(bytes(len(intact)))
@@ -243,4 +251,4 @@ def test_prune_reads_the_base_that_stays() -> None:
         equal(sorted(folder.glob("*/*.snapshot")), bases)
         bases[-1].write_bytes(intact)
         client(node, *prune)
-        equal([base.exists() for base in bases[-2:]], [False, True])
+        equal([base.exists() for base in bases[verified:]], [False] * (len(bases) - verified - 1) + [True])
