@@ -10,6 +10,6 @@ target_include_directories(kvstore_sdk INTERFACE
 target_compile_features(kvstore_sdk INTERFACE cxx_std_20)
 target_link_libraries(kvstore_sdk INTERFACE kvstore_abi)
 
-foreach(layer base seal raft kv migration wire plugin node controller runtime)
+foreach(layer base seal raft kv migration wire data_dir plugin node controller runtime)
   add_subdirectory(${layer})
 endforeach()

@@ -1,5 +1,5 @@
 // Prepares the data directory from which kvstore-server creates a new cluster.
-// core/runtime/replica/restore_file.hpp describes the files and the server's steps.
+// core/runtime/stores/restore_file.hpp describes the files and the server's steps.
 #pragma once
 
 #include <cstdint>

@@ -112,7 +112,7 @@ struct ProcessOptions : ReplicaOptions {
   std::string name;     // node_id
   std::string bind_address;
   std::string advertise_address;  // empty: bind_address with the bound port
-  bool keeps_etcd_out = false;    // see data_dir/etcd_folder.hpp
+  bool keeps_etcd_out = false;    // see disk/etcd_folder.hpp
   bool sets_etcd_data_aside = false;
   bool repairs = false;  // see repair/README.md
   std::string

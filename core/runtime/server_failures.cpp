@@ -2,7 +2,7 @@
 #include <chrono>
 
 #include "base/log.hpp"
-#include "runtime/data_dir/damage_mark.hpp"
+#include "data_dir/damage_mark.hpp"
 #include "runtime/server_impl.hpp"
 
 namespace kvstore::node::runtime {

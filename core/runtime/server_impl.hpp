@@ -7,7 +7,7 @@
 #include "kv/records/version_hints.hpp"
 #include "plugin/api.hpp"
 #include "runtime/clock.hpp"
-#include "runtime/data_dir/ballast.hpp"
+#include "runtime/disk/ballast.hpp"
 #include "runtime/keyspaces/disk_blame.hpp"
 #include "runtime/keyspaces/engine_router.hpp"
 #include "runtime/keyspaces/replica_set.hpp"

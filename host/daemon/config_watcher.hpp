@@ -9,7 +9,7 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/steady_timer.hpp>
 
-#include "runtime/data_dir/durable_file.hpp"
+#include "data_dir/durable_file.hpp"
 
 namespace kvstore::host {
 

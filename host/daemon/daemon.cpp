@@ -32,7 +32,7 @@
 #include "host/daemon/health_reporter.hpp"
 #include "host/daemon/history_choice.hpp"
 #include "host/daemon/notify.hpp"
-#include "host/daemon/salvage.hpp"
+#include "runtime/salvage/salvage.hpp"
 #include "host/daemon/secrets.hpp"
 #include "host/daemon/server_options.hpp"
 #include "host/daemon/start_check.hpp"
@@ -46,7 +46,7 @@
 #include "host/tls/quorum_guard.hpp"
 #include "host/tls/service.hpp"
 #include "runtime/audit/log.hpp"
-#include "runtime/data_dir/etcd_folder.hpp"
+#include "runtime/disk/etcd_folder.hpp"
 
 namespace kvstore::host {
 namespace {

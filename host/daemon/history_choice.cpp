@@ -3,9 +3,9 @@
 #include <filesystem>
 
 #include "base/log.hpp"
-#include "runtime/data_dir/durable_file.hpp"
-#include "runtime/data_dir/identity_file.hpp"
-#include "runtime/replica/restore_file.hpp"
+#include "data_dir/durable_file.hpp"
+#include "data_dir/identity_file.hpp"
+#include "runtime/stores/restore_file.hpp"
 #include "wire/etcd_guard.hpp"
 
 namespace kvstore::host {

@@ -4,11 +4,11 @@
 
 #include "kv/types.hpp"
 #include "runtime/conversion/conversion.hpp"
-#include "runtime/data_dir/damage_mark.hpp"
-#include "runtime/data_dir/identity_file.hpp"
-#include "runtime/data_dir/keyring_file.hpp"
-#include "runtime/data_dir/startup_checks.hpp"
-#include "runtime/replica/restore_file.hpp"
+#include "data_dir/damage_mark.hpp"
+#include "data_dir/identity_file.hpp"
+#include "runtime/disk/keyring_file.hpp"
+#include "runtime/disk/startup_checks.hpp"
+#include "runtime/stores/restore_file.hpp"
 
 namespace kvstore::host {
 

@@ -4,7 +4,7 @@
 
 #include <fmt/format.h>
 
-#include "runtime/data_dir/identity_file.hpp"
+#include "data_dir/identity_file.hpp"
 
 namespace kvstore::host {
 namespace {

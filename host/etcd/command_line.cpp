@@ -11,7 +11,7 @@
 #include "host/etcd/flag_table.hpp"
 #include "host/etcd/go_syntax.hpp"
 #include "host/etcd/network.hpp"
-#include "runtime/data_dir/identity_file.hpp"
+#include "data_dir/identity_file.hpp"
 
 namespace kvstore::host::etcd {
 namespace {

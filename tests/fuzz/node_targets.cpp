@@ -4,7 +4,7 @@
 #include <iterator>
 
 #include "node/membership.hpp"
-#include "runtime/data_dir/identity_file.hpp"
+#include "data_dir/identity_file.hpp"
 #include "scratch_dir.hpp"
 #include "target.hpp"
 

@@ -8,7 +8,7 @@
 #include "database.hpp"
 #include "log_format.hpp"
 #include "options.hpp"
-#include "runtime/data_dir/storage_directory.hpp"
+#include "runtime/disk/storage_directory.hpp"
 #include "scratch_dir.hpp"
 #include "state_batch.hpp"
 #include "state_format.hpp"

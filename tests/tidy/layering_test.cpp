@@ -279,7 +279,7 @@ TEST_CASE("the order of the runtime detects violations") {
   CHECK(count("engine/a.cpp", "runtime/replica/replica.hpp") == 1);
   CHECK(count("engine/a.cpp", "runtime/options.hpp") == 0);
   CHECK(count("engine/a.cpp", "controller/keyspaces/catalog.hpp") == 0);
-  CHECK(count("options.hpp", "runtime/data_dir/ballast.hpp") == 1);
+  CHECK(count("options.hpp", "runtime/disk/ballast.hpp") == 1);
   CHECK(count("options.hpp", "runtime/server.hpp") == 1);
   CHECK(count("keyspaces/a.cpp", "runtime/server.hpp") == 1);
   CHECK(count("server.cpp", "runtime/keyspaces/replica_set.hpp") == 0);

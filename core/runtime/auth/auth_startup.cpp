@@ -7,7 +7,7 @@
 #include "base/log.hpp"
 #include "node/auth/verbs.hpp"
 #include "runtime/auth/auth_verbs.hpp"
-#include "runtime/data_dir/durable_file.hpp"
+#include "data_dir/durable_file.hpp"
 
 namespace kvstore::node::runtime {
 namespace {

@@ -12,11 +12,11 @@
 #include "base/log.hpp"
 #include "runtime/conversion/staged_stores.hpp"
 #include "runtime/conversion/store_copy.hpp"
-#include "runtime/data_dir/ballast.hpp"
-#include "runtime/data_dir/disk_monitor.hpp"
-#include "runtime/data_dir/holdings_file.hpp"
+#include "runtime/disk/ballast.hpp"
+#include "runtime/disk/disk_monitor.hpp"
+#include "runtime/disk/holdings_file.hpp"
 #include "runtime/keyspaces/hosted_replica.hpp"
-#include "runtime/keyspaces/replica_files.hpp"
+#include "runtime/stores/replica_files.hpp"
 
 namespace kvstore::node::runtime {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "runtime/clock.hpp"
-#include "runtime/data_dir/keyring_file.hpp"
+#include "runtime/disk/keyring_file.hpp"
 #include "runtime/keyspaces/shared_log.hpp"
 
 namespace kvstore::node::runtime {

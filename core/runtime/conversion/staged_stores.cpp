@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "base/mount_point.hpp"
-#include "runtime/data_dir/storage_directory.hpp"
-#include "runtime/keyspaces/replica_files.hpp"
+#include "runtime/disk/storage_directory.hpp"
+#include "runtime/stores/replica_files.hpp"
 
 namespace kvstore::node::runtime {
 namespace {

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "runtime/data_dir/identity_file.hpp"
+#include "data_dir/identity_file.hpp"
 #include "seal/keyring.hpp"
 
 namespace kvstore::node::runtime {

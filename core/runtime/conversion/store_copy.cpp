@@ -7,7 +7,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "runtime/replica/stored_log.hpp"
+#include "runtime/stores/stored_log.hpp"
 
 namespace kvstore::node::runtime {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
-#include "runtime/data_dir/identity_file.hpp"
+#include "data_dir/identity_file.hpp"
 #include "runtime/engine/engine_convert.hpp"
 
 namespace kvstore::node::runtime {

@@ -6,7 +6,7 @@
 #include <fmt/format.h>
 
 #include "node/requests/disk_reserve.hpp"
-#include "runtime/data_dir/disk_monitor.hpp"
+#include "runtime/disk/disk_monitor.hpp"
 
 namespace kvstore::node::runtime {
 namespace {

@@ -9,7 +9,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "runtime/data_dir/durable_file.hpp"
+#include "data_dir/durable_file.hpp"
 #include "wire/disk_file.hpp"
 
 namespace kvstore::node::runtime {

@@ -1,6 +1,6 @@
 #include "runtime/keyspaces/quarantine.hpp"
 
-#include "runtime/data_dir/damage_mark.hpp"
+#include "data_dir/damage_mark.hpp"
 
 namespace kvstore::node::runtime {
 

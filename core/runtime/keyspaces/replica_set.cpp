@@ -9,9 +9,9 @@
 #include "base/log.hpp"
 #include "plugin/slice.hpp"
 #include "runtime/clock.hpp"
-#include "runtime/data_dir/damage_mark.hpp"
-#include "runtime/data_dir/holdings_file.hpp"
-#include "runtime/keyspaces/new_stores.hpp"
+#include "data_dir/damage_mark.hpp"
+#include "runtime/disk/holdings_file.hpp"
+#include "runtime/stores/new_stores.hpp"
 #include "runtime/keyspaces/survivor.hpp"
 
 namespace kvstore::node::runtime {

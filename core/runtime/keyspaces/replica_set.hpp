@@ -22,11 +22,11 @@
 #include <vector>
 
 #include "controller/replicas/hosting.hpp"
-#include "runtime/data_dir/identity_file.hpp"
+#include "data_dir/identity_file.hpp"
 #include "runtime/keyspaces/copy_space.hpp"
 #include "runtime/keyspaces/hosted_replica.hpp"
 #include "runtime/keyspaces/quarantine.hpp"
-#include "runtime/keyspaces/replica_files.hpp"
+#include "runtime/stores/replica_files.hpp"
 #include "runtime/keyspaces/shared_log.hpp"
 #include "runtime/keyspaces/shared_sender.hpp"
 #include "runtime/peers/transport_host.hpp"

@@ -5,7 +5,7 @@
 #include <fmt/format.h>
 
 #include "base/log.hpp"
-#include "runtime/data_dir/damage_mark.hpp"
+#include "data_dir/damage_mark.hpp"
 #include "runtime/keyspaces/replica_set.hpp"
 #include "runtime/keyspaces/survivor.hpp"
 

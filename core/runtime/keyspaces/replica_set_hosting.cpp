@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/log.hpp"
-#include "runtime/keyspaces/new_stores.hpp"
+#include "runtime/stores/new_stores.hpp"
 #include "runtime/keyspaces/replica_set.hpp"
 #include "runtime/keyspaces/survivor.hpp"
 

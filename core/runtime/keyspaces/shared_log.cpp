@@ -6,7 +6,7 @@
 #include <fcntl.h>
 
 #include "base/log.hpp"
-#include "runtime/keyspaces/replica_files.hpp"
+#include "runtime/stores/replica_files.hpp"
 
 namespace kvstore::node::runtime {
 namespace {

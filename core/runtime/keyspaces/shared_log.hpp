@@ -5,7 +5,7 @@
 
 #include "base/function_ref.hpp"
 #include "runtime/replica/log_writer.hpp"
-#include "runtime/replica/store_opener.hpp"
+#include "runtime/stores/store_opener.hpp"
 #include "runtime/replica/store_verifier.hpp"
 
 namespace kvstore::node::runtime {

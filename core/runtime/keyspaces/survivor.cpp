@@ -5,7 +5,7 @@
 
 #include "runtime/clock.hpp"
 #include "runtime/engine/snapshot_export.hpp"
-#include "runtime/replica/stored_log.hpp"
+#include "runtime/stores/stored_log.hpp"
 
 namespace kvstore::node::runtime {
 

@@ -4,7 +4,7 @@
 #include <functional>
 
 #include "runtime/keyspaces/hosted_replica.hpp"
-#include "runtime/keyspaces/replica_files.hpp"
+#include "runtime/stores/replica_files.hpp"
 
 namespace kvstore::node::runtime {
 

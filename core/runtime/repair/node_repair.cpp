@@ -11,8 +11,8 @@
 #include "controller/members/handshake_check.hpp"
 #include "runtime/auth/auth_startup.hpp"
 #include "runtime/conversion/staged_stores.hpp"
-#include "runtime/data_dir/damage_mark.hpp"
-#include "runtime/keyspaces/replica_files.hpp"
+#include "data_dir/damage_mark.hpp"
+#include "runtime/stores/replica_files.hpp"
 
 namespace kvstore::node::runtime {
 namespace {

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "runtime/data_dir/identity_file.hpp"
+#include "data_dir/identity_file.hpp"
 #include "runtime/options.hpp"
 
 namespace kvstore::node::runtime {

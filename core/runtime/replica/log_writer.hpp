@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "runtime/fatal.hpp"
-#include "runtime/replica/stored_log.hpp"
+#include "runtime/stores/stored_log.hpp"
 #include "runtime/worker.hpp"
 
 namespace kvstore::node::runtime {

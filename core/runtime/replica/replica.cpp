@@ -2,13 +2,13 @@
 
 #include "base/log.hpp"
 #include "runtime/clock.hpp"
-#include "runtime/data_dir/damage_mark.hpp"
-#include "runtime/data_dir/holdings_file.hpp"
-#include "runtime/data_dir/startup_checks.hpp"
+#include "data_dir/damage_mark.hpp"
+#include "runtime/disk/holdings_file.hpp"
+#include "runtime/disk/startup_checks.hpp"
 #include "runtime/node_info.hpp"
-#include "runtime/replica/recovery.hpp"
-#include "runtime/replica/state_migration.hpp"
-#include "runtime/replica/stored_log.hpp"
+#include "runtime/stores/recovery.hpp"
+#include "runtime/stores/state_migration.hpp"
+#include "runtime/stores/stored_log.hpp"
 
 namespace kvstore::node::runtime {
 namespace {

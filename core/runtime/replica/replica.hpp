@@ -12,15 +12,15 @@
 #include <vector>
 
 #include "controller/controller.hpp"
-#include "runtime/data_dir/disk_monitor.hpp"
+#include "runtime/disk/disk_monitor.hpp"
 #include "runtime/engine/engine.hpp"
 #include "runtime/engine/key_counts.hpp"
 #include "runtime/replica/apply_thread.hpp"
 #include "runtime/replica/log_thread.hpp"
 #include "runtime/replica/node_metrics.hpp"
-#include "runtime/replica/restore_file.hpp"
+#include "runtime/stores/restore_file.hpp"
 #include "runtime/replica/snapshot_streams.hpp"
-#include "runtime/replica/store_opener.hpp"
+#include "runtime/stores/store_opener.hpp"
 #include "runtime/replica/store_verifier.hpp"
 #include "runtime/thread_pool.hpp"
 

@@ -10,7 +10,7 @@
 #include "base/log.hpp"
 #include "node/outgoing_snapshot.hpp"
 #include "runtime/clock.hpp"
-#include "runtime/replica/restore_pairs.hpp"
+#include "runtime/stores/restore_pairs.hpp"
 #include "wire/snapshot_stream.hpp"
 
 namespace kvstore::node::runtime {

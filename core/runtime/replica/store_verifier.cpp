@@ -5,7 +5,7 @@
 #include <thread>
 
 #include "base/log.hpp"
-#include "runtime/replica/stored_log.hpp"
+#include "runtime/stores/stored_log.hpp"
 
 namespace kvstore::node::runtime {
 namespace {

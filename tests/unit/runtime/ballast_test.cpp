@@ -1,7 +1,7 @@
 // Goal: space is reserved while there is plenty, and returned when the disk is full or the node
 // starts.
 // Method: a small ballast in the temporary directory; the test supplies the free space.
-#include "runtime/data_dir/ballast.hpp"
+#include "runtime/disk/ballast.hpp"
 
 #include <filesystem>
 

@@ -1,6 +1,6 @@
 // Goal: a directory marked as damaged reports the cause and the remedy.
 // Method: a temporary directory, with and without the mark.
-#include "runtime/data_dir/damage_mark.hpp"
+#include "data_dir/damage_mark.hpp"
 
 #include <doctest/doctest.h>
 

@@ -1,7 +1,7 @@
 // Goal: the free space of the fullest disk is reported, a path that is gone does not count, and the
 // size of the files under a path is known.
 // Method: the temporary directory's own file system.
-#include "runtime/data_dir/disk_monitor.hpp"
+#include "runtime/disk/disk_monitor.hpp"
 
 #include <filesystem>
 #include <fstream>

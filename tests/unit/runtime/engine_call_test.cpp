@@ -9,7 +9,7 @@
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
 #include "plugin_set.hpp"
-#include "runtime/replica/restore_pairs.hpp"
+#include "runtime/stores/restore_pairs.hpp"
 #include "server_fixture.hpp"
 #include "support/guarded_struct.hpp"
 

@@ -1,6 +1,6 @@
 // Goal: damage to acknowledged.json neither accuses a healthy member nor stops the node.
 // Method: flip every bit of the file in turn, and make reads fail.
-#include "runtime/data_dir/holdings_file.hpp"
+#include "runtime/disk/holdings_file.hpp"
 
 #include <filesystem>
 #include <fstream>

@@ -1,7 +1,7 @@
 // Goal: the identity file is written atomically and validated when read, and only one process can
 // hold the directory.
 // Method: round trips and damaged files in a temporary directory; the lock taken twice.
-#include "runtime/data_dir/identity_file.hpp"
+#include "data_dir/identity_file.hpp"
 
 #include <filesystem>
 #include <fstream>

@@ -1,6 +1,6 @@
 // Goal: at start, log and state agree, are reconciled, or are refused with a reason.
 // Method: real memory stores, filled as crashes leave them.
-#include "runtime/replica/recovery.hpp"
+#include "runtime/stores/recovery.hpp"
 
 #include <doctest/doctest.h>
 

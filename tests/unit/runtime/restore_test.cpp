@@ -12,8 +12,8 @@
 #include "node/membership.hpp"
 #include "plugin/slice.hpp"
 #include "plugin_set.hpp"
-#include "runtime/replica/recovery.hpp"
-#include "runtime/replica/restore_file.hpp"
+#include "runtime/stores/recovery.hpp"
+#include "runtime/stores/restore_file.hpp"
 #include "server_fixture.hpp"
 #include "support/memory_store.hpp"
 

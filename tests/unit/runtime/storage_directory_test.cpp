@@ -1,6 +1,6 @@
 // Goal: a plugin sees only its own directory, in a format that it knows, and is asked to create an
 // instance only in an empty one.  Method: claims of a temporary directory in each of its states.
-#include "runtime/data_dir/storage_directory.hpp"
+#include "runtime/disk/storage_directory.hpp"
 
 #include <filesystem>
 #include <fstream>

@@ -11,7 +11,7 @@
 #include "base/crc32c.hpp"
 #include "host/key_source.hpp"
 #include "host/secret_file.hpp"
-#include "runtime/data_dir/keyring_file.hpp"
+#include "runtime/disk/keyring_file.hpp"
 #include "support/temp_dir.hpp"
 
 namespace kvstore::keys_test {

@@ -7,7 +7,7 @@
 
 #include "base/status.hpp"
 #include "node/identity.hpp"
-#include "runtime/data_dir/durable_file.hpp"
+#include "data_dir/durable_file.hpp"
 
 namespace kvstore::node::runtime {
 

@@ -1,4 +1,4 @@
-#include "runtime/replica/stored_log.hpp"
+#include "runtime/stores/stored_log.hpp"
 
 #include <fmt/format.h>
 

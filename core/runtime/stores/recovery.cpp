@@ -1,4 +1,4 @@
-#include "runtime/replica/recovery.hpp"
+#include "runtime/stores/recovery.hpp"
 
 #include <algorithm>
 
@@ -6,7 +6,7 @@
 
 #include "base/log.hpp"
 #include "plugin/slice.hpp"
-#include "runtime/replica/stored_log.hpp"
+#include "runtime/stores/stored_log.hpp"
 
 namespace kvstore::node::runtime {
 namespace {

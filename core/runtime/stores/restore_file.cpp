@@ -1,4 +1,4 @@
-#include "runtime/replica/restore_file.hpp"
+#include "runtime/stores/restore_file.hpp"
 
 #include <algorithm>
 #include <cerrno>
@@ -24,10 +24,10 @@
 #include "kv/successor.hpp"
 #include "migration/format1.hpp"
 #include "runtime/auth/tokens.hpp"
-#include "runtime/data_dir/durable_file.hpp"
-#include "runtime/replica/restore_catalog.hpp"
-#include "runtime/replica/restore_pairs.hpp"
-#include "runtime/replica/state_migration.hpp"
+#include "data_dir/durable_file.hpp"
+#include "runtime/stores/restore_catalog.hpp"
+#include "runtime/stores/restore_pairs.hpp"
+#include "runtime/stores/state_migration.hpp"
 #include "seal/sealed_file.hpp"
 #include "wire/cluster_restore.hpp"
 #include "wire/replay_file.hpp"

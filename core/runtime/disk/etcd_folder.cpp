@@ -1,4 +1,4 @@
-#include "runtime/data_dir/etcd_folder.hpp"
+#include "runtime/disk/etcd_folder.hpp"
 
 #include <cstdio>
 #include <filesystem>
@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/log.hpp"
-#include "runtime/data_dir/durable_file.hpp"
+#include "data_dir/durable_file.hpp"
 #include "wire/etcd_guard.hpp"
 #include "wire/snapshot_file.hpp"
 

@@ -1,4 +1,4 @@
-#include "runtime/data_dir/identity_file.hpp"
+#include "data_dir/identity_file.hpp"
 
 #include <cerrno>
 #include <charconv>

@@ -7,7 +7,7 @@
 #include <kvstore/abi/storage.h>
 
 #include "base/status.hpp"
-#include "runtime/data_dir/durable_file.hpp"
+#include "data_dir/durable_file.hpp"
 
 namespace kvstore::node::runtime {
 

@@ -1,4 +1,4 @@
-#include "host/daemon/salvage.hpp"
+#include "runtime/salvage/salvage.hpp"
 
 #include <filesystem>
 #include <fstream>
@@ -12,10 +12,10 @@
 #include <unistd.h>
 
 #include "base/log.hpp"
-#include "runtime/data_dir/ballast.hpp"
-#include "runtime/data_dir/damage_mark.hpp"
-#include "runtime/data_dir/durable_file.hpp"
-#include "runtime/data_dir/identity_file.hpp"
+#include "runtime/disk/ballast.hpp"
+#include "data_dir/damage_mark.hpp"
+#include "data_dir/durable_file.hpp"
+#include "data_dir/identity_file.hpp"
 #include "runtime/server.hpp"
 #include "seal/sealed_file.hpp"
 #include "wire/disk_file.hpp"

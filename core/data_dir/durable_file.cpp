@@ -1,4 +1,4 @@
-#include "runtime/data_dir/durable_file.hpp"
+#include "data_dir/durable_file.hpp"
 
 #include <cerrno>
 #include <cstring>

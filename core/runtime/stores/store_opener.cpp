@@ -1,4 +1,4 @@
-#include "runtime/replica/store_opener.hpp"
+#include "runtime/stores/store_opener.hpp"
 
 #include <type_traits>
 #include <utility>
@@ -8,8 +8,8 @@
 #include "base/log.hpp"
 #include "plugin/state_features.hpp"
 #include "runtime/auth/auth_startup.hpp"
-#include "runtime/data_dir/damage_mark.hpp"
-#include "runtime/data_dir/startup_checks.hpp"
+#include "data_dir/damage_mark.hpp"
+#include "runtime/disk/startup_checks.hpp"
 
 namespace kvstore::node::runtime {
 namespace {

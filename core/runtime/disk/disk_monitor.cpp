@@ -1,4 +1,4 @@
-#include "runtime/data_dir/disk_monitor.hpp"
+#include "runtime/disk/disk_monitor.hpp"
 
 #include <algorithm>
 #include <cerrno>

@@ -5,7 +5,7 @@
 
 #include "plugin/log_store.hpp"
 #include "plugin/state_store.hpp"
-#include "runtime/data_dir/identity_file.hpp"
+#include "data_dir/identity_file.hpp"
 #include "runtime/options.hpp"
 
 namespace kvstore::node::runtime {

@@ -35,7 +35,7 @@
 #include "plugin/log_store.hpp"
 #include "plugin/state_store.hpp"
 #include "raft/types.hpp"
-#include "runtime/data_dir/identity_file.hpp"
+#include "data_dir/identity_file.hpp"
 #include "runtime/options.hpp"
 #include "seal/cipher.hpp"
 #include "wire/snapshot_file.hpp"

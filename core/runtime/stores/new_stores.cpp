@@ -1,4 +1,4 @@
-#include "runtime/keyspaces/new_stores.hpp"
+#include "runtime/stores/new_stores.hpp"
 
 #include <optional>
 #include <vector>
@@ -12,10 +12,10 @@
 #include "kv/commands/command_codec.hpp"
 #include "node/auth/verbs.hpp"
 #include "runtime/auth/tokens.hpp"
-#include "runtime/keyspaces/replica_files.hpp"
-#include "runtime/replica/restore_file.hpp"
-#include "runtime/replica/store_opener.hpp"
-#include "runtime/replica/stored_log.hpp"
+#include "runtime/stores/replica_files.hpp"
+#include "runtime/stores/restore_file.hpp"
+#include "runtime/stores/store_opener.hpp"
+#include "runtime/stores/stored_log.hpp"
 
 namespace kvstore::node::runtime {
 namespace {

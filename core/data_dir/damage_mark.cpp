@@ -1,4 +1,4 @@
-#include "runtime/data_dir/damage_mark.hpp"
+#include "data_dir/damage_mark.hpp"
 
 #include <algorithm>
 #include <cerrno>
@@ -11,8 +11,8 @@
 #include <fmt/format.h>
 
 #include "base/log.hpp"
-#include "runtime/data_dir/durable_file.hpp"
-#include "runtime/data_dir/identity_file.hpp"
+#include "data_dir/durable_file.hpp"
+#include "data_dir/identity_file.hpp"
 #include "wire/old_data.hpp"
 
 namespace kvstore::node::runtime {

@@ -1,4 +1,4 @@
-#include "runtime/data_dir/keyring_file.hpp"
+#include "runtime/disk/keyring_file.hpp"
 
 #include <cerrno>
 
@@ -9,8 +9,8 @@
 #include "base/codec.hpp"
 #include "base/crc32c.hpp"
 #include "base/log.hpp"
-#include "runtime/data_dir/damage_mark.hpp"
-#include "runtime/data_dir/durable_file.hpp"
+#include "data_dir/damage_mark.hpp"
+#include "data_dir/durable_file.hpp"
 
 namespace kvstore::node::runtime {
 namespace {

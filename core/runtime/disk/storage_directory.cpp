@@ -1,4 +1,4 @@
-#include "runtime/data_dir/storage_directory.hpp"
+#include "runtime/disk/storage_directory.hpp"
 
 #include <algorithm>
 #include <cerrno>

@@ -1,4 +1,4 @@
-#include "runtime/data_dir/ballast.hpp"
+#include "runtime/disk/ballast.hpp"
 
 #include <cerrno>
 #include <cstring>

@@ -6,9 +6,9 @@
 #include <string>
 
 #include "controller/keyspaces/catalog.hpp"
-#include "runtime/data_dir/keyring_file.hpp"
+#include "runtime/disk/keyring_file.hpp"
 #include "runtime/options.hpp"
-#include "runtime/replica/restore_file.hpp"
+#include "runtime/stores/restore_file.hpp"
 
 namespace kvstore::node::runtime {
 

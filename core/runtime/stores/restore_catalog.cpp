@@ -1,4 +1,4 @@
-#include "runtime/replica/restore_catalog.hpp"
+#include "runtime/stores/restore_catalog.hpp"
 
 #include <fmt/format.h>
 #include <unistd.h>

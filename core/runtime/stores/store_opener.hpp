@@ -7,8 +7,8 @@
 #include "base/status.hpp"
 #include "plugin/log_store.hpp"
 #include "plugin/state_store.hpp"
-#include "runtime/data_dir/keyring_file.hpp"
-#include "runtime/data_dir/storage_directory.hpp"
+#include "runtime/disk/keyring_file.hpp"
+#include "runtime/disk/storage_directory.hpp"
 #include "runtime/options.hpp"
 
 namespace kvstore::node::runtime {

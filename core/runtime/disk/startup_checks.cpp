@@ -1,4 +1,4 @@
-#include "runtime/data_dir/startup_checks.hpp"
+#include "runtime/disk/startup_checks.hpp"
 
 #include <tuple>
 

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "base/status.hpp"
-#include "runtime/data_dir/identity_file.hpp"
+#include "data_dir/identity_file.hpp"
 #include "runtime/options.hpp"
 #include "seal/keyring.hpp"
 

@@ -1,4 +1,4 @@
-#include "runtime/keyspaces/replica_files.hpp"
+#include "runtime/stores/replica_files.hpp"
 
 #include <cerrno>
 #include <charconv>
@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "base/codec.hpp"
-#include "runtime/data_dir/durable_file.hpp"
+#include "data_dir/durable_file.hpp"
 #include "wire/checked_frame.hpp"
 
 namespace kvstore::node::runtime {

@@ -1,4 +1,4 @@
-#include "runtime/replica/state_migration.hpp"
+#include "runtime/stores/state_migration.hpp"
 
 #include <algorithm>
 #include <string>
@@ -7,8 +7,8 @@
 
 #include "base/log.hpp"
 #include "migration/format1.hpp"
-#include "runtime/replica/recovery.hpp"
-#include "runtime/replica/restore_pairs.hpp"
+#include "runtime/stores/recovery.hpp"
+#include "runtime/stores/restore_pairs.hpp"
 
 namespace kvstore::node::runtime {
 namespace {

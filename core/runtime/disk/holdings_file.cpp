@@ -1,4 +1,4 @@
-#include "runtime/data_dir/holdings_file.hpp"
+#include "runtime/disk/holdings_file.hpp"
 
 #include <charconv>
 #include <filesystem>
@@ -12,7 +12,7 @@
 
 #include "base/crc32c.hpp"
 #include "base/log.hpp"
-#include "runtime/data_dir/durable_file.hpp"
+#include "data_dir/durable_file.hpp"
 
 namespace kvstore::node::runtime {
 namespace {

@@ -1,4 +1,4 @@
-#include "runtime/replica/restore_pairs.hpp"
+#include "runtime/stores/restore_pairs.hpp"
 
 #include <vector>
 

@@ -1,0 +1,4 @@
+kvs_library(kvstore_data_dir
+  SOURCES damage_mark.cpp durable_file.cpp identity_file.cpp
+  LINK kvstore_base kvstore_wire PCH json)
+target_link_libraries(kvstore_data_dir PRIVATE Boost::headers nlohmann_json::nlohmann_json kvstore_sdk)
