@@ -53,7 +53,7 @@ target_link_libraries(kvstore_client_cli
   PUBLIC kvstore_client kvstore_client_bench PRIVATE kvstore_commit CLI11::CLI11 fmt::fmt nlohmann_json::nlohmann_json)
 # Needed for snapshot files, their keys, and audit files.  No other part of the core is linked.
 target_link_libraries(kvstore_client_cli PRIVATE kvstore_client_backup_agent kvstore_client_etcd kvstore_client_restore
-  kvstore_client_mirror kvstore_client_cert kvstore_wire kvstore_seal kvstore_secret_file OpenSSL::Crypto)
+  kvstore_client_mirror kvstore_client_cert kvstore_data_dir kvstore_wire kvstore_seal kvstore_secret_file OpenSSL::Crypto)
 kvs_warnings(kvstore_client_cli)
 kvs_optimise_lightly(kvstore_client_cli)
 kvs_precompile(kvstore_client_cli json)

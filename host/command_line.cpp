@@ -67,6 +67,9 @@ constexpr Flag kWithoutJournal = {
 constexpr Flag kSalvageDamaged = {
     "--salvage-damaged", "KVSTORE_SALVAGE_DAMAGED", nullptr, nullptr,
     "With --salvage: try even if the data was found damaged, or differs from that of the cluster"};
+constexpr Flag kSalvageInPlace = {
+    "--salvage-in-place", "KVSTORE_SALVAGE_IN_PLACE", nullptr, nullptr,
+    "With --salvage: need no room for a copy. The node can then never rejoin its cluster"};
 constexpr Flag kBootstrap = {
     "--bootstrap", "KVSTORE_BOOTSTRAP", "bootstrap", nullptr,
     "Create a new single-node cluster. If kvstore-client restored a snapshot or a backup into the "
@@ -89,9 +92,9 @@ constexpr Flag kPrintConfig = {"--print-config", "KVSTORE_PRINT_CONFIG", nullptr
                                "Print the effective configuration, then exit"};
 constexpr Flag kListPlugins = {"--list-plugins", "KVSTORE_LIST_PLUGINS", nullptr, nullptr,
                                "List the plugins in the plugin directory, then exit"};
-constexpr Flag kSwitches[] = {kWithoutJournal, kSalvageDamaged, kBootstrap,    kInsecure,
-                              kHoldLevel,      kWatchConfig,    kDetailedExit, kCheckConfig,
-                              kPrintConfig,    kListPlugins};
+constexpr Flag kSwitches[] = {kWithoutJournal, kSalvageDamaged, kSalvageInPlace, kBootstrap,
+                              kInsecure,       kHoldLevel,      kWatchConfig,    kDetailedExit,
+                              kCheckConfig,    kPrintConfig,    kListPlugins};
 
 enum class Origin { kEnvironment, kFlag };
 
@@ -295,18 +298,19 @@ Result<Action> chosen_action(const Settings& settings) {
 }
 
 Status read_salvage_flags(const Settings& settings, SalvageRequest* out) {
-  const Result<bool> skips_journal = is_on(settings, kWithoutJournal);
-  if (!skips_journal) return skips_journal.status();
-  out->skips_journal = *skips_journal;
-  const Result<bool> accepts_damage = is_on(settings, kSalvageDamaged);
-  if (!accepts_damage) return accepts_damage.status();
-  out->accepts_damage = *accepts_damage;
-  if (*accepts_damage && !settings.find(flag("--salvage")))
-    return invalid("--salvage-damaged needs --salvage FILE");
+  for (const auto& [which, is_set] : {std::pair{&kWithoutJournal, &out->skips_journal},
+                                      std::pair{&kSalvageDamaged, &out->accepts_damage},
+                                      std::pair{&kSalvageInPlace, &out->is_in_place}}) {
+    const Result<bool> value = is_on(settings, *which);
+    if (!value) return value.status();
+    *is_set = *value;
+    if (*value && which != &kWithoutJournal && !settings.find(flag("--salvage")))
+      return invalid(std::string(which->name) + " needs --salvage FILE");
+  }
   const auto keyspace = settings.find(flag("--salvage-keyspace"));
   if (!keyspace)
-    return *skips_journal ? invalid("--salvage-without-journal needs --salvage-keyspace")
-                          : Status();
+    return out->skips_journal ? invalid("--salvage-without-journal needs --salvage-keyspace")
+                              : Status();
   if (keyspace->value.empty() || !settings.find(flag("--salvage")))
     return invalid("--salvage-keyspace needs a name, and --salvage FILE");
   out->keyspace = keyspace->value;

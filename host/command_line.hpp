@@ -8,6 +8,7 @@
 
 #include "base/status.hpp"
 #include "host/config.hpp"
+#include "runtime/salvage/request.hpp"
 
 namespace kvstore::host {
 
@@ -20,12 +21,7 @@ enum class Action {
   kExit  // print `output` (help or version) and exit
 };
 
-struct SalvageRequest {
-  std::string file;
-  std::string keyspace;  // empty: all
-  bool skips_journal = false;
-  bool accepts_damage = false;
-};
+using node::runtime::SalvageRequest;
 
 struct CommandLine {
   Action action = Action::kRun;

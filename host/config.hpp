@@ -121,7 +121,7 @@ struct MembershipConfig {
 };
 
 struct IntegrityConfig {
-  std::string mode = "off";
+  std::string mode = "repair";
   uint64_t interval_ms = 86'400'000;
 };
 

@@ -6,8 +6,9 @@
 #include <fmt/format.h>
 
 #include "common/durable_output.hpp"
+#include "data_dir/layout.hpp"
+#include "data_dir/restore_plan.hpp"
 #include "set_aside.hpp"
-#include "wire/cluster_restore.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -18,11 +19,11 @@ Status skip_keyspaces(const Options& options, backup::Manifest* manifest) {
     if (name == "default" || std::erase_if(*manifest, has_name) == 0)
       return invalid("cannot skip '" + name + "': name a keyspace of the backup, except 'default'");
   }
-  if (manifest->size() <= wire::kRestoredKeyspacesMax + 1) return Status();
+  if (manifest->size() <= kRestoredKeyspacesMax + 1) return Status();
   return invalid(
       fmt::format("the backup has {} keyspaces, but one node can restore only {}: omit the others "
                   "with --skip-keyspace, and restore them afterwards with --as-keyspace",
-                  manifest->size(), wire::kRestoredKeyspacesMax + 1));
+                  manifest->size(), kRestoredKeyspacesMax + 1));
 }
 
 }  // namespace
@@ -85,18 +86,19 @@ Status restore_all_keyspaces(const Options& options, backup::Manifest manifest,
   RestoreTarget target(options);
   const std::filesystem::path& dir = target.path();
   const auto others = std::span(manifest).subspan(1);
-  Json planned = Json::array();
-  for (const backup::ManifestEntry& keyspace : others)
-    planned.emplace_back(Json::parse(keyspace.settings))["name"] = keyspace.name;
   RestorePlan plan = common;
-  plan.keyspaces = planned.dump();
+  std::vector<std::string>& planned = plan.keyspaces.emplace();
+  for (const backup::ManifestEntry& keyspace : others) {
+    Json arguments = Json::parse(keyspace.settings);
+    arguments["name"] = keyspace.name;
+    planned.push_back(arguments.dump());
+  }
   // The server refuses a plan without its snapshot file.
   if (Status s = tools::make_folders(dir); !s.ok()) return s;
   if (Status s = write_plan(dir, plan); !s.ok()) return s;
   KeyspaceReport report;
   for (const backup::ManifestEntry& keyspace : others) {
-    const Status placed =
-        place(keyspace, dir / wire::kKeyspaceRestoresName / keyspace.name, common, &report);
+    const Status placed = place(keyspace, dir / layout::kRestores / keyspace.name, common, &report);
     if (!placed.ok()) return not_restored(keyspace.name, placed);
   }
   // The snapshot file of `default` comes last, and completes the restore.

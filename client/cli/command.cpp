@@ -10,6 +10,7 @@
 #include <fmt/format.h>
 
 #include "common/process.hpp"
+#include "data_dir/layout.hpp"
 #include "display.hpp"
 #include "wire/snapshot_file.hpp"
 
@@ -119,11 +120,11 @@ CLI::Option* add_restore_target(CLI::App& app, Options& options) {
             "only a new cluster can restore the keyspace 'default'");
     const std::filesystem::path dir = options.data_dir;
     std::error_code error;
-    const bool has_node = exists(dir / "node.json", error);
+    const bool has_node = exists(dir / layout::kIdentity, error);
     require(has_node, "--as-keyspace needs the data directory of a member, but " +
                           escape(options.data_dir) +
                           (error ? ": " + error.message() : " has no node.json"));
-    options.data_dir = dir / wire::kKeyspaceRestoresName / options.as_keyspace;
+    options.data_dir = dir / layout::kRestores / options.as_keyspace;
   });
   app.add_flag("--set-aside", options.restore.sets_aside,
                "Accept the directory of a stopped node, and move its content to DIR/old-data-N");

@@ -143,7 +143,8 @@ Status restore_one_keyspace(const Options& options, const Backups& backups, Rest
   restore::MomentReader reader = backups.reader(keyspace, *moment);
   plan.settings = keyspace.settings;
   RestoreTarget target(options);
-  const auto keys = place_moment(&reader, backups.key, target.path(), plan, io);
+  const auto keys =
+      place_moment(&reader, backups.key, target.path(), plan, options.restore.allows_revoked, io);
   if (!keys) return keys.status();
   if (Status s = target.commit(io); !s.ok()) return s;
   warn_of_skipped(reader, io);
@@ -177,7 +178,8 @@ Status restore_whole_backup(const Options& options, const Backups& backups,
     if (!moment) return moment.status();
     restore::MomentReader reader = backups.reader(keyspace, *moment);
     plan.settings = keyspace.settings;
-    const auto keys = place_moment(&reader, backups.key, dir, std::move(plan), io);
+    const auto keys = place_moment(&reader, backups.key, dir, std::move(plan),
+                                   options.restore.allows_revoked, io);
     if (!keys) return keys.status();
     warn_of_skipped(reader, io);
     report->add(keyspace.name, restore_document(keyspace, reader, *keys, common.revision),
@@ -198,8 +200,7 @@ Status restore_backups(const Options& options, const Backups& backups, Io& io) {
   const RestorePlan plan{.revision = *revision,
                          .if_new = given.if_new,
                          .is_chosen = given.revision || given.until_ms,
-                         .allows_plaintext = options.allows_plaintext,
-                         .allows_revoked = given.allows_revoked};
+                         .allows_plaintext = options.allows_plaintext};
   if (!backups.is_whole && backups.is_single && !given.skipped_keyspaces.empty())
     return invalid("only one keyspace is restored: omit --skip-keyspace");
   return backups.is_single && given.skipped_keyspaces.empty()

@@ -5,6 +5,7 @@
 #include "all_keyspaces.hpp"
 #include "commands_backup.hpp"
 #include "common/durable_output.hpp"
+#include "data_dir/layout.hpp"
 #include "display.hpp"
 #include "etcd_snapshot.hpp"
 #include "exit_code.hpp"
@@ -102,7 +103,7 @@ Result<uint64_t> place_snapshot(const Options& options, SnapshotInput* source,
   // Verify the whole file before copying it, so that an invalid file changes nothing.
   SnapshotFileReader first([&plan](std::span<const wire::SnapshotPair> pairs) {
     for (const wire::SnapshotPair& pair : pairs) {
-      if (Status s = plan.take_quota(pair); !s.ok()) return s;
+      if (Status s = take_quota(pair, &plan); !s.ok()) return s;
     }
     return Status();
   });
@@ -121,7 +122,7 @@ Result<uint64_t> place_snapshot(const Options& options, SnapshotInput* source,
           invalid("it has only the keyspace 'default': omit --keyspace and KVSTORE_KEYSPACE"));
     }
   }
-  if (Status s = plan.check_encryption(dir, key, first.header()->is_node_encrypted); !s.ok())
+  if (Status s = check_encryption(plan, dir, key, first.header()->is_node_encrypted); !s.ok())
     return s;
   const Result<uint64_t> revision =
       new_revision(options, first.header()->revision, first.header()->created_ms);
@@ -129,7 +130,7 @@ Result<uint64_t> place_snapshot(const Options& options, SnapshotInput* source,
   plan.fingerprint = first.fingerprint();
   plan.revision = *revision;
   if (Status s = write_plan(dir, plan); !s.ok()) return s;
-  tools::DurableOutput copy = restore_output(dir, wire::kRestoreFileName);
+  tools::DurableOutput copy = restore_output(dir, layout::kRestoreSnapshot);
   if (Status s = copy.open(); !s.ok()) return s;
   const auto write = [&](std::string_view bytes) { return copy.write(bytes); };
   if (Status s = source->read(key, &progress, reader, write); !s.ok()) return s;
@@ -157,7 +158,7 @@ Status restore_whole_snapshot(const Options& options, SnapshotInput* source,
 
 Status run_snapshot_restore(const Options& options, Io& io) {
   const fs::path dir = options.data_dir;
-  const std::string path = (dir / wire::kRestoreFileName).string();
+  const std::string path = (dir / layout::kRestoreSnapshot).string();
   if (Status s = check_data_dir(options); !s.ok()) return s;
   const Result<seal::KeyPtr> key = read_key_file(options);
   if (!key) return key.status();

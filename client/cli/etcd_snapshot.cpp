@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "command.hpp"
+#include "data_dir/layout.hpp"
 #include "display.hpp"
 #include "etcd/state.hpp"
 #include "json_out.hpp"
@@ -99,7 +100,7 @@ Status restore_etcd_file(const Options& options, const SnapshotInput& source,
       revision ? place_etcd_state(&*state, key, target.path(), *revision, io) : revision.status();
   if (!placed.ok()) return placed;
   if (Status s = target.commit(io); !s.ok()) return s;
-  const std::string path = dir / wire::kRestoreFileName;
+  const std::string path = dir / layout::kRestoreSnapshot;
   if (options.format == Format::kJson) {
     Json document = etcd_document(*state);
     document["path"] = path;

@@ -1,7 +1,7 @@
 #include "prune_old_data.hpp"
 
 #include <algorithm>
-#include <cstdlib>
+#include <cerrno>
 #include <filesystem>
 #include <map>
 #include <set>
@@ -10,13 +10,12 @@
 
 #include "base/mount_point.hpp"
 #include "common/durable_output.hpp"
+#include "data_dir/layout.hpp"
 #include "display.hpp"
 #include "json_out.hpp"
 #include "restore_directory.hpp"
 #include "run.hpp"
 #include "set_aside.hpp"
-#include "wire/old_data.hpp"
-#include "wire/snapshot_file.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -27,67 +26,54 @@ namespace fs = std::filesystem;
 constexpr const char* kPrunedExtension = ".pruned";
 
 bool is_old_data(const fs::path& path) {
-  const std::string_view prefix = wire::kOldDataPrefix;
+  const std::string_view prefix = layout::kOldDataPrefix;
   const std::string name = path.extension() == kPrunedExtension ? path.stem() : path.filename();
   return name.starts_with(prefix) && name != prefix &&
          name.find_first_not_of("0123456789", prefix.size()) == std::string::npos;
 }
 
-// Returns "" if node.json is missing or lacks the field.
-std::string identity_field(const fs::path& dir, const char* name) {
-  Json node = read_json_object(dir / "node.json");
-  return node[name].is_string() ? node.value(name, "") : "";
+std::vector<layout::ReplicaFolder> replica_folders(const fs::path& dir) {
+  Result<std::vector<layout::ReplicaFolder>> folders = layout::list_replicas(dir);
+  if (folders) return std::move(*folders);
+  throw fs::filesystem_error("", dir / layout::kReplicas, {errno, std::generic_category()});
 }
 
-std::vector<fs::path> replica_folders(const fs::path& dir) {
-  if (!fs::exists(dir / "replicas")) return {};
-  return {fs::directory_iterator(dir / "replicas"), {}};
+bool is_damaged_replica(const std::string& folder) {
+  return !layout::lacks(folder, layout::kDamaged) || !layout::lacks(folder, layout::kRepair);
 }
 
-// A folder is called NAME.ID, and later replicas have higher ids.
-uint64_t replica_id_of(const fs::path& folder) {
-  const std::string extension = folder.extension();
-  return extension.empty() ? 0 : std::strtoull(extension.c_str() + 1, nullptr, 10);
-}
-
-bool is_damaged_replica(const fs::path& folder) {
-  return fs::exists(folder / "DAMAGED");
-}
-
-bool is_complete_replica(const fs::path& folder) {
-  return fs::exists(folder / "state") && !fs::exists(folder / "CATCHING_UP") &&
-         !is_damaged_replica(folder);
+bool is_complete_replica(const std::string& folder) {
+  return layout::has(folder, layout::kState) && layout::lacks(folder, layout::kCatchingUp) &&
+         layout::lacks(folder, layout::kSuspect) && !is_damaged_replica(folder);
 }
 
 // Returns why `old` may have the only copy of some data, or "".  Keyspaces are matched by name,
 // because their ids are only in the catalog, which may be encrypted.
 std::string reason_to_keep(const fs::path& old, const fs::path& dir) {
-  const std::string cluster = identity_field(dir, "cluster_id");
-  if (cluster.empty() || !is_complete_replica(dir))
+  const IdentityFile node = identity_in(dir), former = identity_in(old);
+  if (node.cluster == wire::ClusterId{} || !is_complete_replica(dir))
     return "the node has not caught up with a cluster";
-  if (identity_field(old, "cluster_id") != cluster)
-    return "it is not from the node's current cluster";
-  if (identity_field(old, "id") == identity_field(dir, "id"))
-    return "the node was not rebuilt, and its files may be an older copy";
-  if (const fs::path staged = old / wire::kKeyspaceRestoresName;
-      fs::exists(staged) && !fs::is_empty(staged))
+  if (former.cluster != node.cluster) return "it is not from the node's current cluster";
+  if (former.id == node.id) return "the node was not rebuilt, and its files may be an older copy";
+  if (const fs::path staged = old / layout::kRestores; fs::exists(staged) && !fs::is_empty(staged))
     return "it has a backup that waits to become a keyspace";
-  const std::vector<fs::path> replicas = replica_folders(old);
-  if (is_damaged_replica(old) || std::ranges::any_of(replicas, is_damaged_replica))
+  const std::vector<layout::ReplicaFolder> replicas = replica_folders(old);
+  if (is_damaged_replica(old) ||
+      std::ranges::any_of(replicas, is_damaged_replica, &layout::ReplicaFolder::path))
     return "it was found damaged, or to differ from the other members";
-  std::map<fs::path, uint64_t> newest;  // by keyspace
-  for (const fs::path& replica : replica_folders(dir)) {
-    if (!is_complete_replica(replica)) continue;
-    uint64_t& id = newest[replica.stem()];
-    id = std::max(id, replica_id_of(replica));
+  std::map<std::string, uint64_t> newest;  // by keyspace
+  for (const layout::ReplicaFolder& replica : replica_folders(dir)) {
+    if (!is_complete_replica(replica.path)) continue;
+    uint64_t& id = newest[replica.keyspace];
+    id = std::max(id, replica.id);
   }
   // --force deletes all of them, so the user must see all of them.
   std::set<std::string> gaps;
-  for (const fs::path& replica : replicas) {
-    const std::string name = replica.stem();
+  for (const layout::ReplicaFolder& replica : replicas) {
+    const std::string& name = replica.keyspace;
     if (!newest.contains(name)) {
       gaps.insert(fmt::format("no complete replica of '{}'", name));
-    } else if (newest[name] < replica_id_of(replica)) {
+    } else if (newest[name] < replica.id) {
       gaps.insert(fmt::format("an older replica of '{}'", name));
     }
   }

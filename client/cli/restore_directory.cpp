@@ -2,14 +2,13 @@
 
 #include <cerrno>
 #include <cstring>
-#include <fstream>
-#include <sstream>
 
 #include <unistd.h>
 
 #include "auth_request.hpp"
 #include "base/crc32c.hpp"
 #include "common/process.hpp"
+#include "data_dir/layout.hpp"
 #include "display.hpp"
 #include "json_out.hpp"
 #include "kv/records/namespace_records.hpp"
@@ -18,10 +17,6 @@
 #include "restore/keys.hpp"
 #include "seal/sealed_file.hpp"
 #include "set_aside.hpp"
-#include "wire/cluster_restore.hpp"
-#include "wire/disk_file.hpp"
-#include "wire/etcd_guard.hpp"
-#include "wire/old_data.hpp"
 #include "wire/replay_file.hpp"
 
 namespace kvstore::cli {
@@ -29,11 +24,11 @@ namespace {
 
 constexpr size_t kReplayBufferBytes = 256 << 10;
 
-// Writes wire::kRestoreChangesName.  Lifecycle: open(), add() each change, commit().
+// Writes layout::kRestoreChanges.  Lifecycle: open(), add() each change, commit().
 class ReplayOutput {
  public:
   ReplayOutput(const std::filesystem::path& dir, const seal::KeyPtr& key)
-      : file_(restore_output(dir, wire::kRestoreChangesName)) {
+      : file_(restore_output(dir, layout::kRestoreChanges)) {
     if (key) encrypter_.emplace(key);
   }
 
@@ -80,10 +75,10 @@ class ReplayOutput {
 
 // Writes the files for the reader's current chain.  Renames nothing before all input is checked.
 Status place_chain(restore::MomentReader* reader, const seal::KeyPtr& key,
-                   const std::filesystem::path& dir, RestorePlan plan, Progress* progress,
-                   std::optional<uint64_t>* keys) {
+                   const std::filesystem::path& dir, RestorePlan plan, bool allows_revoked,
+                   Progress* progress, std::optional<uint64_t>* keys) {
   ReplayOutput changes(dir, key);
-  tools::DurableOutput base = restore_output(dir, wire::kRestoreFileName);
+  tools::DurableOutput base = restore_output(dir, layout::kRestoreSnapshot);
   if (Status s = changes.open(); !s.ok()) return s;
   if (Status s = base.open(); !s.ok()) return s;
 
@@ -105,10 +100,10 @@ Status place_chain(restore::MomentReader* reader, const seal::KeyPtr& key,
       },
       [&](const wire::SnapshotPair& pair) {
         if (pair.table == kv::kTableUser && changed.is_unchanged(pair.key)) count++;
-        return plan.take_quota(pair);
+        return take_quota(pair, &plan);
       });
   if (!copied) return copied.status();
-  if (Status s = plan.check_encryption(dir, key, copied->is_node_encrypted); !s.ok()) return s;
+  if (Status s = check_encryption(plan, dir, key, copied->is_node_encrypted); !s.ok()) return s;
   if (!changed.end()) *keys = count;
 
   bool has_events = false;
@@ -118,7 +113,7 @@ Status place_chain(restore::MomentReader* reader, const seal::KeyPtr& key,
     return changes.add(event);
   };
   Status rules = reader->read_rules(add_event);
-  if (rules.ok() && !plan.allows_revoked) rules = reader->read_revocations(add_event);
+  if (rules.ok() && !allows_revoked) rules = reader->read_revocations(add_event);
   if (rules.code() == Code::kConflict) {
     return {rules.code(),
             rules.message() + ": a restore needs --allow-revoked, and may revive revoked access"};
@@ -137,9 +132,17 @@ Status place_chain(restore::MomentReader* reader, const seal::KeyPtr& key,
   return base.commit(/*replace=*/true);
 }
 
-// Reads a file of the node in which `dir` stages a keyspace.  The result is empty if that fails.
-Json read_node_file(const std::filesystem::path& dir, const char* name) {
-  return read_json_object(dir.parent_path().parent_path() / name);
+// Returns the data directory in which `dir` stages a keyspace.
+std::filesystem::path node_of(const std::filesystem::path& dir) {
+  return dir.parent_path().parent_path();
+}
+
+// Returns 0 if the node has not recorded one.
+uint64_t disk_reserve_of(const std::filesystem::path& data_dir) {
+  const Result<std::string> text = read_whole_file(data_dir / layout::kDiskHints);
+  Json hints = sdk::parse_json<Json>(text ? *text : "");
+  if (!hints.is_object() || !hints["reserve_bytes"].is_number_unsigned()) return 0;
+  return hints["reserve_bytes"].get<uint64_t>();
 }
 
 Status write_small_file(const std::filesystem::path& dir, const char* name, Bytes text) {
@@ -151,23 +154,21 @@ Status write_small_file(const std::filesystem::path& dir, const char* name, Byte
 
 }  // namespace
 
-Json read_json_object(const std::filesystem::path& file) {
-  std::ostringstream text;
-  text << std::ifstream(file).rdbuf();
-  const Json document = sdk::parse_json<Json>(text.str());
-  return document.is_object() ? document : Json::object();
+IdentityFile identity_in(const std::filesystem::path& data_dir) {
+  const Result<std::optional<IdentityFile>> found = read_identity(data_dir);
+  return found ? found->value_or(IdentityFile()) : IdentityFile();
 }
 
 tools::DurableOutput restore_output(const std::filesystem::path& dir, const char* name) {
   const std::string path = (dir / name).string();
-  if (dir.parent_path().filename() != wire::kKeyspaceRestoresName) return {path, path + ".tmp"};
-  const Json reserve = read_node_file(dir, wire::kDiskFileName)["reserve_bytes"];
-  return {path, path + ".tmp", reserve.is_number_unsigned() ? reserve.get<uint64_t>() : 0};
+  if (dir.parent_path().filename() != layout::kRestores) return {path, path + ".tmp"};
+  return {path, path + ".tmp", disk_reserve_of(node_of(dir))};
 }
 
 bool is_data_dir_used(const std::filesystem::path& dir) {
   std::error_code ignored;  // check_data_dir() reports an unreadable directory
-  return exists(dir / "node.json", ignored) || exists(dir / wire::kRestoreFileName, ignored);
+  return exists(dir / layout::kIdentity, ignored) ||
+         exists(dir / layout::kRestoreSnapshot, ignored);
 }
 
 Status check_data_dir(const Options& options) {
@@ -175,7 +176,7 @@ Status check_data_dir(const Options& options) {
   std::error_code error;
   if (!exists(dir, error) && !error) return Status();
   if (options.restore.sets_aside) return check_can_empty(dir);
-  if (exists(dir / "node.json", error)) {
+  if (exists(dir / layout::kIdentity, error)) {
     return invalid(dir.string() +
                    " already belongs to a cluster: restore into an empty directory, or pass " +
                    (options.all_keyspaces ? "" : "--as-keyspace NAME or ") + "--set-aside");
@@ -183,15 +184,14 @@ Status check_data_dir(const Options& options) {
   for (std::filesystem::directory_iterator it(dir, error), end; !error && it != end;
        it.increment(error)) {
     const std::string name = it->path().filename().string();
-    if (name == wire::kRestoreFileName && !options.force) {
+    if (name == layout::kRestoreSnapshot && !options.force) {
       return invalid(it->path().string() +
                      " already exists and is ready to be restored; use --force to replace it");
     }
-    if (is_in_empty_data_dir(name) || wire::is_restore_file(name) || name == wire::kNewDataName)
-      continue;
+    if (layout::kind_of(name) != layout::Kind::kOther || name == layout::kNewData) continue;
     // Otherwise the folder is not from this command, which would delete it.
-    if (name == wire::kKeyspaceRestoresName && has_earlier_restore(dir)) continue;
-    const std::string guard = wire::kEtcdGuardName;
+    if (name == layout::kRestores && has_earlier_restore(dir)) continue;
+    const std::string guard = layout::kEtcdFolder;
     if ((name == guard || name == guard + ".tmp") && it->is_regular_file(error)) continue;
     return invalid(dir.string() + " is not empty (" + escape(name) +
                    "): restore into an empty directory");
@@ -214,10 +214,9 @@ Result<uint64_t> new_revision(const Options& options, uint64_t newest,
 std::string next_step(const Options& options, uint64_t revision, const std::string& for_cluster) {
   const std::string starts = " starts at revision " + std::to_string(revision) + ".\n";
   if (options.as_keyspace.empty()) return "The new cluster" + starts + for_cluster + '\n';
-  const Json node = read_node_file(options.data_dir, "node.json");
-  const std::string arguments = options.as_keyspace + " --restore-on " +
-                                (node.contains("node_id") ? field_text(node, "node_id") : "NODE") +
-                                '\n';
+  const std::string node = identity_in(node_of(options.data_dir)).name;
+  const std::string arguments =
+      options.as_keyspace + " --restore-on " + (node.empty() ? "NODE" : escape(node)) + '\n';
   return "The new keyspace" + starts +
          "If it exists, but has lost all replicas, run: kvstore-client keyspace recover " +
          arguments + "To create it, run: kvstore-client keyspace create " + arguments;
@@ -231,68 +230,45 @@ std::string key_advice(const Options& options) {
               : ", and all nodes with encryption.key if the cluster had it.\n");
 }
 
-Status RestorePlan::take_quota(const wire::SnapshotPair& pair) {
-  if (!settings.empty() || pair.table != kv::kTableSystem || pair.key != kv::kStoreUsageKey)
+Status take_quota(const wire::SnapshotPair& pair, RestorePlan* plan) {
+  if (!plan->settings.empty() || pair.table != kv::kTableSystem || pair.key != kv::kStoreUsageKey)
     return Status();
   const Result<kv::StoreUsage> usage = kv::decode_store_usage(pair.value);
   if (!usage) return usage.status();
   const kv::Namespace& quota = usage->space;
-  settings = Json{{"keys_max", quota.keys_max}, {"bytes_max", quota.bytes_max}}.dump();
+  plan->settings = Json{{"keys_max", quota.keys_max}, {"bytes_max", quota.bytes_max}}.dump();
   return Status();
 }
 
-Status RestorePlan::check_encryption(const std::filesystem::path& dir, const seal::KeyPtr& key,
-                                     bool is_source_encrypted) const {
-  if (!key || !is_source_encrypted || allows_plaintext) return Status();
+Status check_encryption(const RestorePlan& plan, const std::filesystem::path& dir,
+                        const seal::KeyPtr& key, bool is_source_encrypted) {
+  if (!key || !is_source_encrypted || plan.allows_plaintext) return Status();
   // A new node has no such file, and makes this check itself.
-  const Json node = read_node_file(dir, "node.json");
-  if (dir.parent_path().filename() != wire::kKeyspaceRestoresName || node.empty() ||
-      node.contains("sealed"))
-    return Status();
+  const IdentityFile node = identity_in(node_of(dir));
+  if (dir.parent_path().filename() != layout::kRestores || !node.id || node.sealed) return Status();
   return invalid(
       "the backup is of an encrypted cluster, but this node stores its data as plaintext: use a "
       "cluster with encryption.key, or pass --allow-plaintext");
 }
 
 Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan) {
-  Json document{{"format", wire::kRestorePlanFormat},
-                {"file", plan.fingerprint},
-                {"revision", plan.revision}};
-  if (plan.drops_users) document["drop_users"] = true;
-  if (plan.if_new) document["if_new"] = true;
-  if (plan.allows_plaintext) document["allow_plaintext"] = true;
-  if (!plan.settings.empty()) document["settings"] = Json::parse(plan.settings);
-  if (plan.is_chosen) document["chosen"] = true;
-  if (plan.is_of_etcd) document["etcd"] = true;
-  if (plan.is_of_etcd_member) document["etcd_member"] = true;
-  if (plan.moment_revision != 0)
-    document["moment"] = {{"revision", plan.moment_revision}, {"time_ms", plan.moment_time_ms}};
-  const std::string changes = (dir / wire::kRestoreChangesName).string();
-  if (plan.changes) {
-    if (plan.changes->has_events) document["format"] = wire::kRestorePlanEventsFormat;
-    document["changes"] = {{"checksum", plan.changes->checksum},
-                           {"last", plan.changes->last_revision}};
-  } else if (::unlink(changes.c_str()) != 0 && errno != ENOENT) {
+  const std::string changes = (dir / layout::kRestoreChanges).string();
+  if (!plan.changes && ::unlink(changes.c_str()) != 0 && errno != ENOENT)
     return tools::file_error(changes);
-  }
-  if (!plan.keyspaces.empty()) {
-    document["format"] = wire::kRestorePlanKeyspacesFormat;
-    document["keyspaces"] = Json::parse(plan.keyspaces);
-  }
   // Any backup may be meant for kvstore-etcd.
-  if (Status s = write_small_file(dir, wire::kEtcdGuardName, wire::kEtcdGuardText); !s.ok())
+  if (Status s = write_small_file(dir, layout::kEtcdFolder, layout::kEtcdGuardText); !s.ok())
     return s;
-  return write_small_file(dir, wire::kRestorePlanName, document.dump() + "\n");
+  return write_small_file(dir, layout::kRestorePlan, plan.encode());
 }
 
 Result<std::optional<uint64_t>> place_moment(restore::MomentReader* reader, const seal::KeyPtr& key,
                                              const std::filesystem::path& dir, RestorePlan plan,
-                                             Io& io) {
+                                             bool allows_revoked, Io& io) {
   Progress progress(io, "backup restore");
   std::optional<uint64_t> keys;
   const Status placed = reader->choose([&] {
     const Status made = tools::make_folders(dir);
-    return made.ok() ? place_chain(reader, key, dir, plan, &progress, &keys) : made;
+    return made.ok() ? place_chain(reader, key, dir, plan, allows_revoked, &progress, &keys) : made;
   });
   if (!placed.ok()) return placed;
   progress.finish();
@@ -304,7 +280,7 @@ Result<std::optional<uint64_t>> place_moment(restore::MomentReader* reader, cons
 Status place_etcd_state(etcd::State* state, const seal::KeyPtr& key,
                         const std::filesystem::path& dir, uint64_t revision, Io& io) {
   if (Status s = tools::make_folders(dir); !s.ok()) return s;
-  tools::DurableOutput file = restore_output(dir, wire::kRestoreFileName);
+  tools::DurableOutput file = restore_output(dir, layout::kRestoreSnapshot);
   if (Status s = file.open(); !s.ok()) return s;
   std::optional<seal::FileWriter> encrypter;
   if (key) encrypter.emplace(key);

@@ -8,6 +8,8 @@
 
 #include "base/status.hpp"
 #include "common/durable_output.hpp"
+#include "data_dir/identity_file.hpp"
+#include "data_dir/restore_plan.hpp"
 #include "etcd/state.hpp"
 #include "json_out.hpp"
 #include "options.hpp"
@@ -42,33 +44,11 @@ std::string next_step(const Options& options, uint64_t revision, const std::stri
 // Returns a line with the settings that the server needs for encrypted files, or "".
 std::string key_advice(const Options& options);
 
-struct RestorePlan {
-  uint32_t fingerprint = 0;  // of the snapshot file
-  uint64_t revision = 0;     // the first revision of the new cluster
-  bool drops_users = false;  // the new cluster has no users and roles, and auth is off
-  struct Changes {
-    uint32_t checksum = 0;
-    uint64_t last_revision = 0;
-    bool has_events = false;
-  };
-  std::optional<Changes> changes = {};
-  bool if_new = false;  // the node may join an existing cluster instead
-  // Of several initial members, the one with the newest moment restores its files.
-  uint64_t moment_revision = 0, moment_time_ms = 0;
-  bool is_chosen = false;   // the operator named the moment, so a newer one must not replace it
-  bool is_of_etcd = false;  // its clients may rely on the whole history
-  bool is_of_etcd_member = false;  // another member's database may be newer
-  std::string keyspaces = {};      // JSON, see wire/cluster_restore.hpp; empty: one keyspace
-  std::string settings = {};       // likewise, for keyspace.create; empty: unknown
-  bool allows_plaintext = false;   // a node without encryption may restore an encrypted cluster
-  bool allows_revoked = false;     // the access rules are those of the moment, as far as known
-
-  // Call it for each pair of the snapshot.  Without a manifest, its quota is the only setting.
-  Status take_quota(const wire::SnapshotPair& pair);
-  // INVALID if `dir` stages a keyspace of a node that would drop the encryption of the source.
-  Status check_encryption(const std::filesystem::path& dir, const seal::KeyPtr& key,
-                          bool is_source_encrypted) const;
-};
+// Call it for each pair of the snapshot.  Without a manifest, its quota is the only setting.
+Status take_quota(const wire::SnapshotPair& pair, RestorePlan* plan);
+// INVALID if `dir` stages a keyspace of a node that would drop the encryption of the source.
+Status check_encryption(const RestorePlan& plan, const std::filesystem::path& dir,
+                        const seal::KeyPtr& key, bool is_source_encrypted);
 
 // Call it after writing the changes, and before writing the snapshot file.  If the plan has no
 // changes, removes those of an earlier restore.
@@ -76,16 +56,17 @@ Status write_plan(const std::filesystem::path& dir, const RestorePlan& plan);
 
 // Calls reader->choose(), and writes all files for this moment.  Sets the fingerprint, the changes
 // and the moment of `plan`.  `key` is that of the backup.  Returns the number of keys, which is
-// unknown if more keys changed than restore::ChangedKeys can hold.
+// unknown if more keys changed than restore::ChangedKeys can hold.  With `allows_revoked`, the
+// access rules are those of the moment, as far as known.
 Result<std::optional<uint64_t>> place_moment(restore::MomentReader* reader, const seal::KeyPtr& key,
                                              const std::filesystem::path& dir, RestorePlan plan,
-                                             Io& io);
+                                             bool allows_revoked, Io& io);
 
 // Writes all files for a cluster that starts at `revision`.  Encrypts them if `key` is set.
 Status place_etcd_state(etcd::State* state, const seal::KeyPtr& key,
                         const std::filesystem::path& dir, uint64_t revision, Io& io);
 
-// Reads a file such as node.json.  Returns an empty object if it is missing or invalid.
-Json read_json_object(const std::filesystem::path& file);
+// Returns the identity in a data directory, or an empty one if that cannot be read.
+IdentityFile identity_in(const std::filesystem::path& data_dir);
 
 }  // namespace kvstore::cli

@@ -10,28 +10,27 @@
 #include "base/mount_point.hpp"
 #include "command.hpp"
 #include "common/durable_output.hpp"
+#include "data_dir/durable_file.hpp"
+#include "data_dir/layout.hpp"
 #include "display.hpp"
 #include "json_out.hpp"
 #include "prune_old_data.hpp"
-#include "wire/etcd_guard.hpp"
-#include "wire/old_data.hpp"
-#include "wire/snapshot_file.hpp"
 
 namespace kvstore::cli {
 namespace {
 
 namespace fs = std::filesystem;
 
-bool has_entry(const fs::path& dir, const std::string& name) {
-  std::error_code ignored;
-  return fs::exists(dir / name, ignored);
+bool is_restore_file(const std::string& name) {
+  return layout::kind_of(name) == layout::Kind::kRestore;
 }
 
 Result<std::vector<std::string>> content_names(const fs::path& dir) {
   std::vector<std::string> names;
   std::error_code error;
   for (fs::directory_iterator it(dir, error), end; !error && it != end; it.increment(error)) {
-    if (!is_in_empty_data_dir(it->path().filename())) names.push_back(it->path().filename());
+    const std::string name = it->path().filename();
+    if (layout::kind_of(name) != layout::Kind::kInert) names.push_back(name);
   }
   if (error) return Status(Code::kIo, dir.string() + ": " + error.message());
   return names;
@@ -46,7 +45,7 @@ void remove_content(const fs::path& dir) {
 Status move_entries(const std::vector<std::string>& names, const fs::path& from,
                     const fs::path& to) {
   for (const std::string& name : names) {
-    if (has_entry(to, name)) return invalid((to / name).string() + " already exists: rename it");
+    if (layout::has(to, name)) return invalid((to / name).string() + " already exists: rename it");
     if (std::rename((from / name).c_str(), (to / name).c_str()) != 0)
       return tools::file_error(from / name);
   }
@@ -56,12 +55,14 @@ Status move_entries(const std::vector<std::string>& names, const fs::path& from,
 
 // A damaged directory may lack any file.  node.json alone could be a configuration file.
 bool is_data_dir(const fs::path& dir, const std::vector<std::string>& names) {
-  const auto has = [&](const char* name) { return has_entry(dir, name); };
-  const auto signs = {"log/ENGINE", "state/ENGINE",     "member/snap",
-                      "member/wal", wire::kNewDataName, wire::kPartialOldDataName};
-  return std::ranges::any_of(signs, has) || (has("node.json") && has("LOCK")) ||
-         (has(wire::kRestorePlanName) && has("member")) ||
-         std::ranges::all_of(names, wire::is_restore_file);
+  const auto has = [&](const char* name) { return layout::has(dir, name); };
+  const auto signs = {layout::kEtcdSnapshots, layout::kEtcdLog, layout::kNewData,
+                      layout::kPartialOldData};
+  return layout::has(dir / layout::kLog, layout::kEngineMark) ||
+         layout::has(dir / layout::kState, layout::kEngineMark) ||
+         std::ranges::any_of(signs, has) || (has(layout::kIdentity) && has(layout::kLock)) ||
+         (has(layout::kRestorePlan) && has(layout::kEtcdFolder)) ||
+         std::ranges::all_of(names, is_restore_file);
 }
 
 // The files of a data directory, and the locks that keep its server from starting.
@@ -89,28 +90,25 @@ Result<LockedContent> lock_content(const fs::path& dir, bool has_own_lock = fals
 // Returns the new folder, or "" if there was nothing to move.
 Result<std::string> set_aside(const fs::path& dir, std::vector<std::string> names) {
   if (names.empty()) return std::string();
-  const fs::path partial = dir / wire::kPartialOldDataName;
-  std::erase(names, wire::kPartialOldDataName);
+  const fs::path partial = dir / layout::kPartialOldData;
+  std::erase(names, layout::kPartialOldData);
   if (Status s = tools::make_folders(partial); !s.ok()) return s;
   if (Status s = move_entries(names, dir, partial); !s.ok()) return s;
-  std::string name;
-  for (int number = 1; name.empty() || has_entry(dir, name); ++number)
-    name = wire::kOldDataPrefix + std::to_string(number);
-  if (std::rename(partial.c_str(), (dir / name).c_str()) != 0) return tools::file_error(partial);
-  if (Status s = tools::sync_folder(dir); !s.ok()) return s;
-  return (dir / name).string();
+  const std::string folder = layout::next_old_data_folder(dir);
+  if (Status s = rename_durably(partial, folder); !s.ok()) return s;
+  return folder;
 }
 
 // The snapshot file goes first, because it marks a restore as complete.
 Status remove_earlier_restore(const fs::path& dir, std::vector<std::string> names) {
   std::erase_if(names, [](const std::string& name) {
-    return !wire::is_restore_file(name) && name != wire::kKeyspaceRestoresName &&
-           !name.starts_with(wire::kEtcdGuardName);
+    return !is_restore_file(name) && name != layout::kRestores &&
+           !name.starts_with(layout::kEtcdFolder);
   });
-  names.insert(names.begin(), wire::kRestoreFileName);
+  names.insert(names.begin(), layout::kRestoreSnapshot);
   for (const std::string& name : names) {
     std::error_code error;
-    if (name == wire::kKeyspaceRestoresName) {
+    if (name == layout::kRestores) {
       fs::remove_all(dir / name, error);
     } else {
       fs::remove(dir / name, error);
@@ -137,14 +135,11 @@ Status run_set_aside(const Options& options, Io& io) {
 
 }  // namespace
 
-bool is_in_empty_data_dir(const std::string& name) {
-  return name == "LOCK" || name == "lost+found" || name.starts_with(wire::kOldDataPrefix);
-}
-
 Status lock_data_dir(const fs::path& dir, std::vector<tools::Descriptor>* locks,
                      bool has_own_lock) {
   // The locks of this command, a node, its stores and etcd.
-  for (const std::string name : {".", "LOCK", "log", "state", "member/snap/db"}) {
+  for (const std::string name :
+       {".", layout::kLock, layout::kLog, layout::kState, layout::kEtcdDatabase}) {
     if (name == "." && has_own_lock) continue;
     const fs::path path = dir / name;
     const int mode = name == "." ? LOCK_EX : LOCK_SH;  // a restore may be reading etcd's database
@@ -161,8 +156,8 @@ Status check_can_empty(const fs::path& dir) {
 }
 
 bool has_earlier_restore(const fs::path& dir) {
-  const auto names = {wire::kRestoreFileName, wire::kRestorePlanName, wire::kNewDataName};
-  return std::ranges::any_of(names, [&](const char* name) { return has_entry(dir, name); });
+  const auto names = {layout::kRestoreSnapshot, layout::kRestorePlan, layout::kNewData};
+  return std::ranges::any_of(names, [&](const char* name) { return layout::has(dir, name); });
 }
 
 RestoreTarget::RestoreTarget(const Options& options)
@@ -171,7 +166,7 @@ RestoreTarget::RestoreTarget(const Options& options)
   // The files of a single keyspace get their names only after they are checked.
   if (!options.as_keyspace.empty()) return;
   if (sets_aside_ ? !fs::exists(data_dir_, ignored) : !has_earlier_restore(data_dir_)) return;
-  path_ /= wire::kNewDataName;
+  path_ /= layout::kNewData;
   is_temporary_ = true;
   lock_ = tools::Descriptor(::open(data_dir_.c_str(), O_RDONLY | O_CLOEXEC));
   if (::flock(lock_.get(), LOCK_EX) != 0)
@@ -195,7 +190,7 @@ Status RestoreTarget::commit(Io& io) {
   Result<LockedContent> content = lock_content(data_dir_, lock_.get() >= 0);
   if (!content) return content.status();
   is_temporary_ = false;  // after an error, the folder keeps the server from starting empty
-  std::erase(content->names, wire::kNewDataName);
+  std::erase(content->names, layout::kNewData);
   if (sets_aside_) {
     const Result<std::string> folder = set_aside(data_dir_, content->names);
     if (!folder) return folder.status();
@@ -204,9 +199,9 @@ Status RestoreTarget::commit(Io& io) {
     return s;
   }
   // The snapshot file comes last, because it marks a restore as complete.
-  std::erase(*restored, wire::kRestoreFileName);
+  std::erase(*restored, layout::kRestoreSnapshot);
   if (Status s = move_entries(*restored, path_, data_dir_); !s.ok()) return s;
-  if (Status s = move_entries({wire::kRestoreFileName}, path_, data_dir_); !s.ok()) return s;
+  if (Status s = move_entries({layout::kRestoreSnapshot}, path_, data_dir_); !s.ok()) return s;
   return ::rmdir(path_.c_str()) == 0 ? tools::sync_folder(data_dir_) : tools::file_error(path_);
 }
 

@@ -1,5 +1,5 @@
 // Empties the data directory of a stopped node without deleting anything.  The files move to a
-// folder inside it, because the directory may be a mount point.  See wire/old_data.hpp.
+// folder inside it, because the directory may be a mount point.  See data_dir/layout.hpp.
 #pragma once
 
 #include <filesystem>
@@ -11,9 +11,6 @@
 #include "options.hpp"
 
 namespace kvstore::cli {
-
-// Returns true if a data directory counts as empty despite an entry of this name.
-bool is_in_empty_data_dir(const std::string& name);
 
 // Appends the locks that keep a server, etcd and these commands out of `dir`.  BUSY if one of them
 // is using it.  With `has_own_lock`, the caller already holds that of the commands.

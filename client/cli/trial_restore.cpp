@@ -237,7 +237,10 @@ Result<uint64_t> run_trial_restore(restore::MomentReader* reader, backup::Destin
   TrialServer server(dir);
   // The passwords of the backup's users are not known here.
   const RestorePlan plan{.revision = new_revision, .drops_users = true};
-  if (Status s = place_moment(reader, key, server.data_dir(), plan, io).status(); !s.ok()) return s;
+  if (Status s =
+          place_moment(reader, key, server.data_dir(), plan, /*allows_revoked=*/false, io).status();
+      !s.ok())
+    return s;
   if (Status s = server.start(options.key_file); !s.ok()) return s;
   Result<client::Client> client = server.connect();
   if (!client) return client.status();

@@ -132,6 +132,7 @@ std::string_view reason_json(Reason reason) {
     case Reason::kTooManyLeases:
     case Reason::kMarkedDamaged:
     case Reason::kContradicted:
+    case Reason::kUnfit:
       break;
   }
   return {};

@@ -5,10 +5,10 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "base/advice.hpp"
 #include "base/log.hpp"
 #include "controller/keyspaces/keyspace_settings.hpp"
 #include "controller/members/handshake_check.hpp"
-#include "wire/old_data.hpp"
 
 namespace kvstore::node {
 
@@ -170,9 +170,9 @@ void Controller::check_health(Report report) const {
 Supervisor::Advice Controller::advice() const {
   return {.removed = fmt::format("'{}' was removed from the cluster: to rejoin, empty its data "
                                  "directory and add it again{}",
-                                 ctx_.identity().name, wire::kHowToEmpty),
-          .reverted = fmt::format("remove it, empty its data directory and add it again{}",
-                                  wire::kHowToEmpty),
+                                 ctx_.identity().name, kHowToEmpty),
+          .reverted =
+              fmt::format("remove it, empty its data directory and add it again{}", kHowToEmpty),
           .lost_quorum =
               "'Recovering from a lost quorum' in docs/operate/recovery.md, which uses "
               "'kvstore-client cluster recover'"};

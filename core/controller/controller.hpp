@@ -85,6 +85,7 @@ class Controller final : public Supervisor {
   void check_health(Report report) const override;
   MissingLeader missing_cluster() const override { return formation_.missing_cluster(); }
   Advice advice() const override;
+  bool awaits_repair(raft::NodeId member) const override { return rebuild_.awaits_repair(member); }
   std::string delay_of(const MemberInfo& member) const override;
   void describe(nlohmann::ordered_json* status) const override;
 

@@ -6,11 +6,12 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/sync_directory.hpp"
 
-namespace kvstore::node::runtime {
+namespace kvstore {
 
 File::~File() {
   if (fd >= 0) ::close(fd);
@@ -25,6 +26,11 @@ Status io_error(const std::string& doing, const std::string& path) {
           fmt::format("{} {}: {}", doing, path, std::strerror(errno))};
 }
 
+Status io_error(const std::string& doing, const std::string& path, std::error_code error) {
+  errno = error.value();
+  return io_error(doing, path);
+}
+
 Status newer_format(const std::string& path, uint64_t found, uint64_t supported) {
   return {Code::kIncompatible,
           fmt::format("{} has format {}, but this version of kvstore supports at most {}: install "
@@ -37,10 +43,7 @@ Status make_durable_directory(const std::string& path) {
   std::error_code error;
   fs::create_directories(path, error);
   const fs::path real = error ? fs::path() : fs::canonical(path, error);
-  if (error) {
-    errno = error.value();
-    return io_error("cannot create the directory", path);
-  }
+  if (error) return io_error("cannot create the directory", path, error);
   for (fs::path dir = real;; dir = dir.parent_path()) {
     // If a directory cannot be read or synced, only an administrator can have changed it.
     if (!sync_directory(dir) && errno == EIO) {
@@ -88,4 +91,28 @@ Status remove_durable_file(const std::string& directory, const std::string& name
   return sync_directory(directory) ? Status() : io_error("cannot sync directory", directory);
 }
 
-}  // namespace kvstore::node::runtime
+Status remove_folder(const std::string& path) {
+  std::error_code error;
+  std::filesystem::remove_all(path, error);
+  return error ? io_error("cannot delete", path, error) : Status();
+}
+
+Status rename_durably(const std::string& from, const std::string& to) {
+  if (::rename(from.c_str(), to.c_str()) != 0) return io_error("cannot rename", from);
+  for (const std::filesystem::path path : {to, from}) {
+    if (!sync_directory(path.parent_path()))
+      return io_error("cannot sync directory", path.parent_path());
+  }
+  return Status();
+}
+
+bool is_same_file(const File& file, const std::string& path) {
+  struct stat open {
+  }, named{};
+  if (::fstat(file.fd, &open) != 0) return false;
+  // Another error, such as a lack of memory, says nothing about the name.
+  if (::stat(path.c_str(), &named) != 0) return errno != ENOENT && errno != ENOTDIR;
+  return open.st_dev == named.st_dev && open.st_ino == named.st_ino;
+}
+
+}  // namespace kvstore

@@ -3,11 +3,12 @@
 
 #include <cstdint>
 #include <string>
+#include <system_error>
 #include <utility>
 
 #include "base/status.hpp"
 
-namespace kvstore::node::runtime {
+namespace kvstore {
 
 // Owns a file descriptor. Errors from close() are ignored, because data that must be durable has
 // already been synced.
@@ -24,6 +25,7 @@ struct File {
 
 // Returns an error such as "cannot read /path: <reason>", based on errno.
 Status io_error(const std::string& doing, const std::string& path);
+Status io_error(const std::string& doing, const std::string& path, std::error_code error);
 // Returns the INCOMPATIBLE error for a file that a newer version wrote.
 Status newer_format(const std::string& path, uint64_t found, uint64_t supported);
 
@@ -42,4 +44,11 @@ Result<std::string> read_whole_file(const std::string& path);
 // Durably removes the file if it exists.
 Status remove_durable_file(const std::string& directory, const std::string& name);
 
-}  // namespace kvstore::node::runtime
+// Deletes a folder with its content.  Succeeds if it does not exist.
+Status remove_folder(const std::string& path);
+// Renames a file or a folder, and makes the change durable in both directories.
+Status rename_durably(const std::string& from, const std::string& to);
+// Returns true if `path` still leads to the open file or folder.
+bool is_same_file(const File& file, const std::string& path);
+
+}  // namespace kvstore

@@ -3,7 +3,6 @@
 #include <cerrno>
 #include <charconv>
 #include <cstring>
-#include <filesystem>
 
 #include <boost/uuid/random_generator.hpp>
 #include <boost/uuid/string_generator.hpp>
@@ -14,15 +13,20 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "wire/old_data.hpp"
+#include "base/crc32c.hpp"
+#include "data_dir/layout.hpp"
+#include "data_dir/node_files.hpp"
 
-namespace kvstore::node::runtime {
+namespace kvstore {
 namespace {
 
-namespace fs = std::filesystem;
 using nlohmann::json;
 
-constexpr const char* kIdentityName = "node.json";
+constexpr const char* kChecksumKey = "crc32c";
+
+std::string checksum_of(const nlohmann::ordered_json& fields) {
+  return fmt::format("{:08x}", crc32c(0, fields.dump()));
+}
 
 uint32_t format_of(const IdentityFile& identity) {
   return identity.sealed ? IdentityFile::kSealedFormat : IdentityFile::kFormat;
@@ -39,13 +43,15 @@ Result<IdentityFile> parse(const json& j) {
   out.state_plugin = j.at("state_plugin").get<std::string>();
   std::string id = j.at("id").get<std::string>();
   auto [end, error] = std::from_chars(id.data(), id.data() + id.size(), out.id.value, 16);
-  if (error != std::errc() || end != id.data() + id.size() || !out.id || is_provisional(out.id)) {
+  if (error != std::errc() || end != id.data() + id.size() || !out.id ||
+      out.id.value > wire::kNodeIdMax) {
     return Status(Code::kCorrupt, "'id' is not a node id");
   }
   if (j.contains("restored_file")) out.restored_file = j["restored_file"].get<uint32_t>();
   out.feature_level = j.value("feature_level", uint32_t{0});
   out.removed = j.value("removed", false);
   out.has_hosted = j.value("has_hosted", false);
+  out.is_alone = j.value("is_alone", false);
   out.damage_time_ms = j.value("damage_time_ms", uint64_t{0});
   out.former_id = {std::stoull(j.value("former_id", "0"), nullptr, 16)};
   out.lacks_stores = j.value("lacks_stores", false);
@@ -59,10 +65,8 @@ Result<IdentityFile> parse(const json& j) {
 
 // Until a restore has moved any of a node's files, the node can still start.
 Status check_not_half_emptied(const std::string& data_dir) {
-  const auto has = [&](const char* name) {
-    return ::access((data_dir + '/' + name).c_str(), F_OK) == 0;
-  };
-  if (!has(wire::kPartialOldDataName) && (has(kIdentityName) || !has(wire::kNewDataName)))
+  if (!layout::has(data_dir, layout::kPartialOldData) &&
+      (layout::has(data_dir, layout::kIdentity) || !layout::has(data_dir, layout::kNewData)))
     return Status();
   return invalid(
       fmt::format("'kvstore-client data-dir set-aside' or a restore with --set-aside did not "
@@ -72,20 +76,25 @@ Status check_not_half_emptied(const std::string& data_dir) {
 
 }  // namespace
 
+bool is_intact_identity(const std::string& text) {
+  auto fields = nlohmann::ordered_json::parse(text, nullptr, /*allow_exceptions=*/false);
+  if (!fields.is_object()) return false;
+  const auto checksum = fields[kChecksumKey];
+  fields.erase(kChecksumKey);
+  return checksum.is_null() || checksum == checksum_of(fields);
+}
+
 Result<std::optional<IdentityFile>> read_identity(const std::string& data_dir) {
-  std::string path = data_dir + "/" + kIdentityName;
-  std::error_code error;
-  if (!fs::exists(path, error)) {
-    if (error) return Status(Code::kIo, fmt::format("cannot access {}: {}", path, error.message()));
-    return std::optional<IdentityFile>();
-  }
-  const Result<std::string> text = read_whole_file(path);
+  const std::string path = layout::path(data_dir, layout::kIdentity);
+  const Result<std::string> text = read_node_file(data_dir, layout::kIdentity);
+  if (text.status().code() == Code::kNotFound) return std::optional<IdentityFile>();
   if (!text) return text.status();
   try {
     Result<IdentityFile> identity = parse(json::parse(*text));
     if (!identity) {
       return Status(identity.status().code(), path + ": " + identity.status().message());
     }
+    if (!is_intact_identity(*text)) return corrupt(path + " is damaged: its checksum is wrong");
     return std::optional<IdentityFile>(std::move(*identity));
   } catch (const std::exception& e) {
     return Status(Code::kCorrupt, fmt::format("{} is damaged: {}", path, e.what()));
@@ -97,7 +106,8 @@ Status write_identity(const std::string& data_dir, const IdentityFile& identity)
   j["format"] = format_of(identity);
   j["node_id"] = identity.name;
   j["id"] = fmt::format("{:016x}", identity.id.value);
-  j["cluster_id"] = identity.cluster == wire::ClusterId{} ? "" : cluster_id_text(identity.cluster);
+  j["cluster_id"] =
+      identity.cluster == wire::ClusterId{} ? "" : wire::cluster_id_text(identity.cluster);
   j["log_plugin"] = identity.log_plugin;
   j["state_plugin"] = identity.state_plugin;
   if (identity.sealed) j["sealed"] = true;
@@ -105,10 +115,12 @@ Status write_identity(const std::string& data_dir, const IdentityFile& identity)
   if (identity.feature_level != 0) j["feature_level"] = identity.feature_level;
   if (identity.removed) j["removed"] = true;
   if (identity.has_hosted) j["has_hosted"] = true;
+  if (identity.is_alone) j["is_alone"] = true;
   if (identity.damage_time_ms != 0) j["damage_time_ms"] = identity.damage_time_ms;
   if (identity.former_id) j["former_id"] = fmt::format("{:016x}", identity.former_id.value);
   if (identity.lacks_stores) j["lacks_stores"] = true;
-  return write_durable_file(data_dir, kIdentityName, j.dump(2) + "\n");
+  j[kChecksumKey] = checksum_of(j);
+  return write_node_file(data_dir, layout::kIdentity, j.dump(2) + "\n");
 }
 
 raft::NodeId make_node_id() {
@@ -118,7 +130,7 @@ raft::NodeId make_node_id() {
   std::memcpy(&high, random.data(), 8);
   std::memcpy(&low, random.data() + 8, 8);
   // A UUID has six fixed bits; mixing both halves leaves none of them fixed in the result.
-  uint64_t id = (high * 0x9e3779b97f4a7c15u ^ low) & ~(uint64_t{1} << 63);
+  uint64_t id = (high * 0x9e3779b97f4a7c15u ^ low) & wire::kNodeIdMax;
   return {id == 0 ? 1 : id};
 }
 
@@ -131,17 +143,21 @@ wire::ClusterId make_cluster_id() {
 
 Result<DataDirLock> DataDirLock::acquire(const std::string& data_dir) {
   if (Status made = make_durable_directory(data_dir); !made.ok()) return made;
-  std::string path = data_dir + "/LOCK";
   DataDirLock lock;
-  lock.file_ = File(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
-  if (lock.file_.fd < 0) return io_error("cannot write to the data directory:", path);
-  if (::flock(lock.file_.fd, LOCK_EX | LOCK_NB) == 0) {
-    if (Status s = check_not_half_emptied(data_dir); !s.ok()) return s;
-    return lock;
-  }
+  lock.folder_ = File(::open(data_dir.c_str(), O_PATH | O_CLOEXEC));
+  if (Status s = lock.renew(data_dir); !s.ok()) return s;
+  if (Status s = check_not_half_emptied(data_dir); !s.ok()) return s;
+  return lock;
+}
+
+Status DataDirLock::renew(const std::string& data_dir) {
+  const std::string path = layout::path(data_dir, layout::kLock);
+  file_ = File(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
+  if (file_.fd < 0) return io_error("cannot write to the data directory:", path);
+  if (::flock(file_.fd, LOCK_EX | LOCK_NB) == 0) return Status();
   if (errno != EWOULDBLOCK) return io_error("cannot lock", path);
   return Status(Code::kBusy,
                 fmt::format("another process is using the data directory {}", data_dir));
 }
 
-}  // namespace kvstore::node::runtime
+}  // namespace kvstore

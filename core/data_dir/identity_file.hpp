@@ -6,10 +6,11 @@
 #include <string>
 
 #include "base/status.hpp"
-#include "node/identity.hpp"
 #include "data_dir/durable_file.hpp"
+#include "raft/types.hpp"
+#include "wire/handshake.hpp"
 
-namespace kvstore::node::runtime {
+namespace kvstore {
 
 struct IdentityFile {
   static constexpr uint32_t kFormat = 1;
@@ -30,8 +31,9 @@ struct IdentityFile {
   bool removed = false;  // from the cluster; the log may lack that entry
   // The file `keyspaces` exists.  Without it, the node could create a lost replica again.
   bool has_hosted = false;
-  // These three require kv::kRepairLevel.  See ../repair/README.md.
-  uint64_t damage_time_ms = 0;  // the Unix time at which damage was last found; 0: never
+  bool is_alone = false;  // no other node has a replica of `default`, so none could repair it
+  // These three require kv::kRepairLevel.  See ../runtime/repair/README.md.
+  uint64_t damage_time_ms = 0;  // the Unix time at which `default` was last replaced; 0: never
   raft::NodeId former_id;       // set while `default` is being repaired
   bool lacks_stores = false;    // the log and the state may still be those of `former_id`
 };
@@ -41,6 +43,9 @@ Result<std::optional<IdentityFile>> read_identity(const std::string& data_dir);
 
 // Atomic and durable: temporary file, fsync, rename, fsync of the directory.
 Status write_identity(const std::string& data_dir, const IdentityFile& identity);
+
+// Returns false if the text is not JSON, or fails its checksum.  Version 0.3 wrote none.
+bool is_intact_identity(const std::string& text);
 
 // A fresh random 63-bit id, never 0.
 raft::NodeId make_node_id();
@@ -53,8 +58,13 @@ class DataDirLock {
   // holds the lock; INVALID if its content was only partly set aside.
   static Result<DataDirLock> acquire(const std::string& data_dir);
 
+  // Locks a new file, after the old one was deleted.
+  Status renew(const std::string& data_dir);
+  // Returns false if the directory itself was deleted, moved or unmounted.
+  bool is_in_place(const std::string& data_dir) const { return is_same_file(folder_, data_dir); }
+
  private:
-  File file_;
+  File folder_, file_;
 };
 
-}  // namespace kvstore::node::runtime
+}  // namespace kvstore

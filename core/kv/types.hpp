@@ -75,6 +75,8 @@ inline constexpr uint32_t kLeaseCheckpointLevel = 19;
 inline constexpr uint32_t kRevocationLevel = 20;
 // The feature level from which a keyspace remembers how many replicas it should have.
 inline constexpr uint32_t kWantedReplicasLevel = 20;
+// The feature level from which a damaged member takes what it cannot read from the others.
+inline constexpr uint32_t kMendLevel = 20;
 
 // The time and the author of a change.  It is only information: no outcome may depend on it.
 struct Origin {
@@ -290,6 +292,9 @@ struct Checkpoint {
   uint64_t part_bytes = 0;
   uint32_t table = 0;
   std::string key = {};
+  // Unless this is 0, nothing is hashed.  The nodes keep a view under this number instead, from
+  // which a damaged one mends its state.  That requires kMendLevel.
+  uint64_t mend_token = 0;
   bool operator==(const Checkpoint&) const = default;
 };
 

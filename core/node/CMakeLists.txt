@@ -1,8 +1,8 @@
 kvs_library(kvstore_node
-  SOURCES context.cpp identity.cpp membership.cpp node.cpp outgoing_snapshot.cpp raft_messages.cpp
+  SOURCES arguments.cpp context.cpp identity.cpp membership.cpp node.cpp outgoing_snapshot.cpp raft_messages.cpp
           auth/documents.cpp auth/session_sharing.cpp auth/verbs.cpp
           leases/lease_checkpoints.cpp leases/lease_clock.cpp leases/leases.cpp
-          maintenance/alarm_verbs.cpp maintenance/compaction.cpp maintenance/hash_comparer.cpp
+          maintenance/alarm_verbs.cpp maintenance/compaction.cpp maintenance/damage_control.cpp maintenance/hash_comparer.cpp
           maintenance/history_compactor.cpp maintenance/history_retention.cpp maintenance/log_compactor.cpp
           maintenance/periodic_tasks.cpp maintenance/snapshot_transfers.cpp maintenance/state_hashes.cpp
           maintenance/verification.cpp

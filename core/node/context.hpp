@@ -66,10 +66,18 @@ struct Counters {
   LeaseRefusals lease_refusals;  // lease.* requests
 };
 
-// The results of Verification for this member.
+// What Verification and DamageControl know about this member.  Empty texts: nothing is wrong.
 struct Integrity {
   uint64_t verified_time_ms = 0;  // the Unix time of the last pass without a problem; 0: none
   std::string problem;            // of the last pass
+  std::string damage;             // confirmed, and what is done about it
+  std::string lost_files;         // once it is set, the member accepts no writes
+  bool is_mending = false;
+
+  // Returns the most urgent of the texts.
+  const std::string& worst() const {
+    return !lost_files.empty() ? lost_files : !damage.empty() ? damage : problem;
+  }
 };
 
 class Context {
@@ -96,6 +104,8 @@ class Context {
 
   uint64_t now_ms() const { return ports_.clock->now_ms(); }
   bool leads() const { return raft_.role() == raft::Role::kLeader; }
+  // No other node has a replica.
+  bool is_alone() const { return raft_.configuration().members.size() == 1 && !is_host_only_; }
   // An empty node cannot have acknowledged anything, regardless of node.json.
   bool is_empty() const;
   // It is a member outside of Raft.  Its state is only a copy of a few records.

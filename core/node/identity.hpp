@@ -42,7 +42,7 @@ using wire::cluster_id_text;
 // --peers). The id has its top bit set. Equal addresses get equal ids.
 raft::NodeId provisional_id(const std::string& address);
 inline bool is_provisional(raft::NodeId id) {
-  return (id.value >> 63) != 0;
+  return id.value > wire::kNodeIdMax;
 }
 
 wire::Handshake make_handshake(const Identity& self, const Membership& membership);

@@ -31,6 +31,7 @@ void Node::add_verbs() {
       {kHashAtVerb, call_part<&Node::hashes_, &HashComparer::hash_at>},
       {kPartHashVerb, call_part<&Node::verification_, &Verification::part_hash>},
       {kPassResultVerb, call_part<&Node::verification_, &Verification::take_result>},
+      {kMendReadVerb, call_part<&Node::damage_, &DamageControl::read>},
       {kSessionsVerb, call_part<&Node::sessions_, &SessionSharing::receive>},
       {"lease.grant", call_part<&Node::leases_, &Leases::grant>},
       {"lease.revoke", call_part<&Node::leases_, &Leases::revoke>},
@@ -53,6 +54,8 @@ Node::Node(Start start, const Ports& ports)
     : ctx_(std::move(start.options), std::move(start.identity), std::move(start.restored),
            start.applied, ports) {
   add_verbs();
+  ctx_.integrity() = std::move(start.integrity);
+  verification_.resume();
   leases_.on_applied(start.applied.leases);
 }
 
@@ -79,7 +82,8 @@ void Node::tick() {
 
   ctx_.supervisor().tick(now_ms);
   // Repeat on every tick: a transfer may fail, and this node may be elected again.
-  if (!ctx_.supervisor().check_serving().ok() || ctx_.draining()) transfer_.step_down();
+  if (!ctx_.supervisor().check_serving().ok() || ctx_.draining() || integrity().is_mending)
+    transfer_.step_down();
 
   log_.maybe_sync_state(now_ms);
   tasks_.maybe_save_holdings(now_ms);
@@ -89,7 +93,9 @@ void Node::tick() {
   level_.maybe_raise();
   history_.maybe_compact();
   leases_.expire(now_ms);
-  verification_.tick(now_ms);  // last, because it may stop the node
+  // These come last, because they may stop the node.
+  verification_.tick(now_ms);
+  if (!failed()) damage_.tick(now_ms);
 }
 
 // ---- requests
@@ -267,6 +273,38 @@ void Node::on_state_hash(const kv::StateHash& hash) {
   if (!failed()) hashes_.on_state_hash(hash);
 }
 
+void Node::on_hash_failed(uint64_t index) {
+  hashes_.on_hash_failed(index);
+  verification_.on_hash_failed(index);
+}
+
+// ---- damage
+
+void Node::on_failed_read(const Status& why) {
+  if (!failed()) damage_.on_failed_read(why);
+}
+
+void Node::on_findings(const Findings& found) {
+  if (!failed()) damage_.on_findings(found);
+}
+
+void Node::on_apply_blocked(const Status& why) {
+  if (!failed()) damage_.on_apply_blocked(why);
+}
+
+void Node::on_mended(const Status& outcome) {
+  if (failed()) return;
+  if (outcome.ok()) {
+    history_.on_state_replaced();
+    if (!is_alone()) verification_.on_state_replaced();
+  }
+  damage_.on_mended(outcome);
+}
+
+void Node::on_lost_files(const std::string& problem) {
+  if (!failed()) damage_.on_lost_files(problem);
+}
+
 // ---- snapshots
 
 void Node::on_snapshot_sent(raft::NodeId peer, Code code, raft::LogId last) {
@@ -276,7 +314,8 @@ void Node::on_snapshot_sent(raft::NodeId peer, Code code, raft::LogId last) {
 void Node::on_snapshot_staged(raft::SnapshotStaged staged, const wire::ClusterId& cluster,
                               std::unique_ptr<StagedSnapshot> snapshot,
                               std::function<void(Status)> decided) {
-  if (failed() || ctx_.installing() || !accepts_cluster(cluster)) {
+  if (failed() || ctx_.installing() || !integrity().lost_files.empty() ||
+      !accepts_cluster(cluster)) {
     decided(Status(Code::kBusy, "this node cannot install the snapshot now"));
     return;
   }
@@ -292,6 +331,7 @@ void Node::on_snapshot_installed(const raft::SnapshotMeta& meta, const AppliedRe
   record_applied(report);
   history_.on_state_replaced();
   verification_.on_state_replaced();
+  damage_.on_state_replaced();
   ctx_.step(raft::SnapshotInstalled{meta});
   log_.on_snapshot_installed(meta.last);
   on_configuration_changed();
@@ -342,6 +382,15 @@ std::vector<raft::Message> take_messages_to_learners(raft::Output* out,
 
 }  // namespace
 
+// A member without files must acknowledge no command.  Until one arrives, it still takes part in
+// elections, so that the cluster can serve reads and snapshots.
+bool Node::may_write(const raft::LogWrite& write) {
+  if (integrity().lost_files.empty()) return true;
+  const auto is_command = [](const raft::Entry& e) { return e.kind == raft::EntryKind::kCommand; };
+  drops_log_writes_ = drops_log_writes_ || std::ranges::any_of(write.entries, is_command);
+  return !drops_log_writes_;
+}
+
 // Passes the pending Raft output to the ports. Returns false if it was empty.
 bool Node::process_output() {
   if (failed()) return false;
@@ -357,7 +406,7 @@ bool Node::process_output() {
     log_.on_appended(write.entries);
     for (const raft::Entry& entry : write.entries)
       ctx_.counters().appended_bytes += entry.data.size();
-    ctx_.ports().log->write(std::move(write));
+    if (may_write(write)) ctx_.ports().log->write(std::move(write));
   }
   if (!out.log_writes.empty()) count_unapplied_bytes();
   reads_.publish_local_reads();

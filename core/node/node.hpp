@@ -24,6 +24,7 @@
 #include "node/leases/leases.hpp"
 #include "node/maintenance/alarm_verbs.hpp"
 #include "node/maintenance/compaction.hpp"
+#include "node/maintenance/damage_control.hpp"
 #include "node/maintenance/hash_comparer.hpp"
 #include "node/maintenance/history_compactor.hpp"
 #include "node/maintenance/log_compactor.hpp"
@@ -59,6 +60,7 @@ struct Start {
   Identity identity;
   raft::Restored restored;
   AppliedReport applied;
+  Integrity integrity = {};  // from RepairPort::save()
 };
 
 class Node {
@@ -133,6 +135,21 @@ class Node {
   void on_state_hash(const kv::StateHash& hash);
   // The same for a Checkpoint of a part.
   void on_part_hash(const kv::StateHash& hash) { verification_.on_part_hash(hash); }
+  // The state at the Checkpoint with this index could not be hashed.
+  void on_hash_failed(uint64_t index);
+
+  // ---- damage
+  // A read outside of the apply has failed.  The caller has reported that to its client.
+  void on_failed_read(const Status& why);
+  void on_findings(const Findings& found);
+  // Damage keeps an entry from being applied.  The later ones are skipped, up to a mend.
+  void on_apply_blocked(const Status& why);
+  // The state was replaced, or an attempt has failed.  on_applied() follows.
+  void on_mended(const Status& outcome);
+  // The state of a member without peers no longer follows from its log, because of damage.
+  void on_state_diverged() { log_.drop_applied(); }
+  // Reports which file that receives writes has lost its name, or "" if they are back.
+  void on_lost_files(const std::string& problem);
 
   // ---- snapshots
   // OK: the peer installed it.  TIMEOUT or BUSY: it may still install it, or an earlier one.
@@ -187,6 +204,7 @@ class Node {
   raft::LogId state_durable() const { return log_.state_durable(); }
   uint64_t free_bytes() const { return reserve_.free_bytes(); }  // UINT64_MAX: unknown
   QuotaUsage quota_usage() const { return status_.quota_usage(); }
+  bool is_alone() const { return ctx_.is_alone(); }
   bool is_installing_snapshot() const { return ctx_.installing(); }
   // Includes the remedy.  Empty if there is a leader.
   std::string why_no_leader() const { return health_.missing_leader().why; }
@@ -200,6 +218,7 @@ class Node {
   bool accepts_cluster(const wire::ClusterId& cluster);
   bool accepts_messages_of(raft::NodeId from);
   bool process_output();
+  bool may_write(const raft::LogWrite& write);
   void count_unapplied_bytes();
   void record_applied(const AppliedReport& report);
   void on_role_changed();
@@ -243,7 +262,10 @@ class Node {
   LoadSurvey load_{ctx_, leader_check_, forwarder_};
   RecentEvents events_{ctx_};
   Router router_{ctx_, level_check_, proposer_, reads_, forwarder_, leader_check_};
+  DamageControl damage_{ctx_,  router_, forwarder_,
+                        held_, log_,    std::bind_front(&Node::stop_for, this)};
 
+  bool drops_log_writes_ = false;  // see may_write()
   raft::NodeId known_leader_;
   HistoryLimits configured_history_ = ctx_.options().history;
   std::optional<HistoryLimits> overriding_history_;

@@ -24,6 +24,8 @@ struct Options {
   std::function<bool()> awaits_first_catch_up = [] { return false; };
   // Returns true until all APIs of the process accept connections.
   std::function<bool()> is_starting = [] { return false; };
+  // Returns false while a stop would end another replica that has the only copy of its data.
+  std::function<bool()> may_stop_for_lost_files = [] { return true; };
   // Returns the response to kOwnLoadVerb.
   std::function<std::string(Bytes sort)> report_load = [](Bytes) { return "{}"; };
   bool has_client_certificates = false;  // with which users can log in
@@ -54,6 +56,7 @@ struct Options {
   uint64_t disk_reserve_bytes = 256 << 20;     // 0: no reserve
   uint64_t quota_bytes = 0;                    // see requests/quota.hpp; 0: none
   uint64_t verify_interval_ms = 0;             // see Verification; 0: never
+  bool repairs = false;                        // see DamageControl
   uint64_t lease_checkpoint_ms = 0;            // see LeaseCheckpoints; 0: never
   // Limits on requests of all kinds forwarded to this node. Further requests get BUSY.
   uint64_t forwarded_requests_max = 8192;

@@ -14,6 +14,7 @@
 #include "kv/apply/leases.hpp"
 #include "kv/apply/renewal.hpp"
 #include "kv/records/namespace_records.hpp"
+#include "kv/repair/merged_copy.hpp"
 #include "node/identity.hpp"
 #include "node/requests.hpp"
 #include "raft/event.hpp"
@@ -149,9 +150,42 @@ class ObserverPort {
   virtual Status save_identity(const Identity& identity) = 0;
   // Durably records, in the background, which entries the other members are known to have.
   virtual void save_holdings(std::vector<raft::Holding> holdings) = 0;
-  // The node has failed and the process must exit. After CORRUPT, its data must not be used again.
+  // The node has failed and the process must exit. After the reasons kUnfit and kContradicted, its
+  // data must not be used again.
   // END is no failure: the node must start again, because its identity has changed.
   virtual void on_fatal(const Status& why) = 0;
+};
+
+// What a check of this node's files has found.  The texts name no keys.  Empty: nothing.
+struct Findings {
+  std::string state = {};
+  std::string log = {};
+  std::string obstacle = {};  // why a mend cannot succeed
+};
+
+using RunCompletion = std::function<void(Result<kv::PairRun>)>;
+// Reads from the view that another member keeps for a mend.  The completion runs on the executor,
+// or never if the node stops.  BUSY until that member has the view.  [any-thread]
+using RunFetcher = std::function<void(uint32_t table, std::string lower, RunCompletion done)>;
+
+// The work on the files for DamageControl.
+class RepairPort {
+ public:
+  virtual ~RepairPort() = default;
+  // Reads the state and the log from the disk.  Results in Node::on_findings().
+  virtual void check() = 0;
+  // Mends the state when the Checkpoint with this token is applied.  Results in Node::on_mended(),
+  // unless it is cancelled.
+  virtual void expect_mend(uint64_t token, std::vector<RunFetcher> sources) = 0;
+  // Returns false if it is too late.
+  virtual bool cancel_mend() = 0;
+  // For any other token, that Checkpoint leaves a view, which lives while these two are called.
+  // `done` runs on any thread, or never if the node stops.
+  virtual void keep_view(uint64_t token) = 0;
+  virtual void read_run(uint64_t token, uint32_t table, const std::string& lower,
+                        RunCompletion done) = 0;
+  // Records these fields of Integrity in the background, for the next start.
+  virtual void save(const std::string& damage, const std::string& problem) = 0;
 };
 
 struct Ports {
@@ -162,6 +196,7 @@ struct Ports {
   TransportPort* transport = nullptr;
   SnapshotPort* snapshot = nullptr;
   ObserverPort* observer = nullptr;
+  RepairPort* repair = nullptr;  // null: any damage stops the node
 };
 
 }  // namespace kvstore::node

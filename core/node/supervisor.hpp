@@ -84,6 +84,8 @@ class Supervisor {
     std::string lost_quorum;  // the guide to follow
   };
   virtual Advice advice() const { return {}; }
+  // Returns true if a stand-in has announced that this member is damaged.
+  virtual bool awaits_repair(raft::NodeId /*member*/) const { return false; }
   // Returns why a connected member does not take part yet, or "".
   virtual std::string delay_of(const MemberInfo& /*member*/) const { return {}; }
   // The address that cluster.status shows.

@@ -139,6 +139,11 @@ Status LogStore::scrub() const {
   return scrub_with(handle_->table->get_extension(handle_->log, KVS_SCRUB_ID), "log.scrub");
 }
 
+Status LogStore::check_files() const {
+  KVS_ASSERT(is_open());
+  return check_files_with(handle_->table->get_extension(handle_->log, KVS_SCRUB_ID), "log");
+}
+
 uint64_t LogStore::disk_bytes_needed() const {
   KVS_ASSERT(is_open());
   return needed_bytes_of(handle_->table->get_extension(handle_->log, KVS_DISK_SPACE_ID));

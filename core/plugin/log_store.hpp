@@ -56,6 +56,8 @@ class LogStore {
   Result<std::string> stats() const;
   // Calls kvs_scrub.step.  END after a cycle, or if the plugin lacks it.  One thread at a time.
   Status scrub() const;
+  // Calls kvs_scrub.check_files.  [any-thread]
+  Status check_files() const;
   // Returns kvs_disk_space.needed_bytes, or 0 if the plugin does not report it.  [any-thread]
   uint64_t disk_bytes_needed() const;
   // Returns true if the plugin offers kvs_log_shared.

@@ -46,6 +46,7 @@ kvs_status open_storage(const Table** table, const kvs_host* host, const Storage
   SealedOptions<Table> all{{}, *table, options.keyring, options.group};
   all.raw.struct_size = sizeof all.raw;
   all.raw.flags = options.create ? uint32_t{KVS_STORAGE_CREATE} : 0;
+  if (options.salvages) all.raw.flags = KVS_STORAGE_SALVAGE;
   all.raw.data_dir = to_slice(options.data_dir);
   all.raw.config_json = to_slice(options.config_json);
   all.raw.cache_percent = options.cache_percent;
@@ -65,6 +66,14 @@ inline Status scrub_with(const void* extension, std::string_view doing) {
   if (scrub == nullptr || !KVS_HAS(scrub, step)) return Status(Code::kEnd);
   CallError error;
   return error.status(scrub->step(scrub->ctx, error.raw()), doing);
+}
+
+// Calls kvs_scrub.check_files, if there is one.
+inline Status check_files_with(const void* extension, std::string_view doing) {
+  const auto* scrub = static_cast<const kvs_scrub*>(extension);
+  if (scrub == nullptr || !KVS_HAS(scrub, check_files)) return Status();
+  CallError error;
+  return error.status(scrub->check_files(scrub->ctx, error.raw()), doing);
 }
 
 }  // namespace kvstore::plugin

@@ -19,6 +19,7 @@ struct StorageOptions {
   const seal::Keyring* keyring = nullptr;
   uint64_t group = 0;  // the proxy binds the data to this keyspace
   uint32_t cache_percent = 100;
+  bool salvages = false;  // see KVS_STORAGE_SALVAGE
 };
 
 // Options common to all interfaces.

@@ -469,6 +469,11 @@ Status StateStore::scrub() const {
   return scrub_with(handle_->table->get_extension(handle_->state, KVS_SCRUB_ID), "state.scrub");
 }
 
+Status StateStore::check_files() const {
+  KVS_ASSERT(is_open());
+  return check_files_with(handle_->table->get_extension(handle_->state, KVS_SCRUB_ID), "state");
+}
+
 uint64_t StateStore::disk_bytes_needed() const {
   KVS_ASSERT(is_open());
   return needed_bytes_of(handle_->table->get_extension(handle_->state, KVS_DISK_SPACE_ID));

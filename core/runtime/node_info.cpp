@@ -20,8 +20,8 @@ std::string node_info_json(const ProcessOptions& options) {
     plugins.push_back(
         {{"role", role}, {"id", use.id}, {"version", use.version}, {"path", use.path}});
   };
-  add("log", options.log);
-  add("state", options.state);
+  add("log", options.replica.log);
+  add("state", options.replica.state);
   add("transport", options.transport);
   if (options.master_keys.key) add("encryption", encryption_plugin(options));
   for (const ApiUse& api : options.apis) add("api", api.plugin);

@@ -64,7 +64,6 @@ struct AuthOptions {
   bool open_metrics = false;
   // New hashes are bcrypt, and an empty password may log in if its hash was imported.
   bool etcd_passwords = false;
-  bool is_salvage = false;              // no leader will ever confirm that the node has caught up
   bool accepts_plaintext_data = false;  // encryption.allow_plaintext
   bool verifies_peers = true;           // false if their certificates are self-signed
   // The Raft port is on the loopback interface, and that suffices for auth if all members are.
@@ -105,8 +104,9 @@ struct ReplicaOptions {
   uint64_t cache_share(uint64_t bytes) const { return bytes * cache_percent() / 100; }
 };
 
-// The base has the options of `default`.  replica_options() derives those of other keyspaces.
-struct ProcessOptions : ReplicaOptions {
+struct ProcessOptions {
+  // Those of `default`.  replica_options() derives those of the other keyspaces.
+  ReplicaOptions replica;
   std::string version;  // program version, for status reports
   std::string commit;   // likewise
   std::string name;     // node_id
@@ -114,9 +114,6 @@ struct ProcessOptions : ReplicaOptions {
   std::string advertise_address;  // empty: bind_address with the bound port
   bool keeps_etcd_out = false;    // see disk/etcd_folder.hpp
   bool sets_etcd_data_aside = false;
-  bool repairs = false;  // see repair/README.md
-  std::string
-      salvaged_keyspace;  // if set, a salvage starts no replica; see Server::read_snapshot()
   uint64_t lane_queue_bytes_max = 64 << 20;
   uint64_t drain_ms = 2'500;  // Server::stop(): leadership transfer and open requests
   ClusterOptions cluster;

@@ -9,13 +9,15 @@
 
 #include "base/log.hpp"
 #include "base/node_names.hpp"
+#include "data_dir/damage_mark.hpp"
+#include "data_dir/layout.hpp"
+#include "data_dir/node_files.hpp"
 #include "runtime/addresses.hpp"
+#include "runtime/auth/auth_startup.hpp"
 #include "runtime/conversion/conversion.hpp"
 #include "runtime/conversion/staged_stores.hpp"
-#include "data_dir/damage_mark.hpp"
 #include "runtime/disk/etcd_folder.hpp"
 #include "runtime/disk/startup_checks.hpp"
-#include "runtime/engine/snapshot_export.hpp"
 #include "runtime/listen_check.hpp"
 #include "runtime/server_impl.hpp"
 
@@ -27,14 +29,32 @@ constexpr uint64_t kReplayWaitMs = 5'000;
 
 }  // namespace
 
-// Adds the directory and the remedy to every corruption error, whichever component reports it.
-Status Server::Impl::start() {
-  Status s = start_parts();
-  if (s.code() != Code::kCorrupt || s.reason() == Reason::kMarkedDamaged) return s;
-  return {Code::kCorrupt, s.message() + "; " + rebuild_advice(options.data_dir)};
+Server::Impl::Impl(ProcessOptions o, RepairAttempts* earlier)
+    : options(std::move(o)), attempts(earlier) {
+  options.replica.node.is_starting = [this] { return !are_apis_started; };
+  options.replica.node.may_stop_for_lost_files = [this] {
+    return std::ranges::none_of(
+        registry.running(), [](const auto& other) { return other->replica().has_lost_files(); });
+  };
 }
 
-Status Server::Impl::start_parts() {
+// All checks that can refuse the start precede open_stores(), because that changes files.
+Status Server::Impl::start() {
+  for (const auto step :
+       {&Impl::lock_directory, &Impl::resume_repair, &Impl::check_marks, &Impl::load_identity,
+        &Impl::open_transport, &Impl::open_apis, &Impl::convert_storage, &Impl::claim_stores,
+        &Impl::open_stores, &Impl::finish_first_start, &Impl::start_replicas, &Impl::await_replay,
+        &Impl::start_apis}) {
+    Status s = (this->*step)();
+    if (s.ok()) continue;
+    const bool has_advice = s.reason() == Reason::kMarkedDamaged;
+    if (!is_damaged_store(s) || has_advice) return s;
+    return {s.code(), s.message() + "; " + rebuild_advice(data_dir())};
+  }
+  return Status();
+}
+
+Status Server::Impl::lock_directory() {
   const bool advertised = !options.advertise_address.empty();
   const std::string& address = advertised ? options.advertise_address : options.bind_address;
   if (is_wildcard(address)) {
@@ -42,135 +62,136 @@ Status Server::Impl::start_parts() {
                                         "advertise_address to an address that they can reach",
                                         advertised ? "advertise" : "bind", address)};
   }
-  Result<DataDirLock> locked = DataDirLock::acquire(options.data_dir);
-  if (!locked) return locked.status();
-  lock = std::move(*locked);
-  const Result<bool> requested = is_salvage_requested(options.data_dir);
-  if (!requested) return requested.status();
-  salvages = *requested;
-  if (Status s = resume_repair(); !s.ok()) return s;
-  if (!options.salvaged_keyspace.empty()) return open_for_keyspace_salvage();
-  if (Status s = check_not_damaged(options.data_dir, salvages); !s.ok()) return s;
-  if (Status s = load_identity(); !s.ok()) return s;
-  if (Status s = salvages ? prepare_salvage() : Status(); !s.ok()) return s;
-  if (Status s = open_transport(); !s.ok()) return s;
-  if (Status s = open_apis(); !s.ok()) return s;
-  if (Status s = convert_storage(); !s.ok()) return s;
-  if (Status s = hosted.claim(options, file, salvages); !s.ok()) return s;
-  if (Status s = replica.claim(fresh || file.lacks_stores, restore || restart_options); !s.ok())
-    return repair_if_damaged(s);
-  if (options.sets_etcd_data_aside) {
-    if (Status s = set_etcd_folder_aside(options.data_dir); !s.ok()) return s;
-  }
-  // All checks that can refuse the start belong above. Opening a store changes its files.
+  Result<DataDirLock> locked = DataDirLock::acquire(data_dir());
+  if (locked) lock = std::move(*locked);
+  return locked.status();
+}
+
+Status Server::Impl::check_marks() {
+  return check_not_damaged(data_dir());
+}
+
+Status Server::Impl::claim_stores() {
+  if (Status s = hosted.claim(options, file); !s.ok()) return s;
+  const Status claimed = replica.claim(fresh || file.lacks_stores, restore || restart_options);
+  if (!claimed.ok()) return on_default_failed(claimed);
+  return options.sets_etcd_data_aside ? set_etcd_folder_aside(data_dir()) : Status();
+}
+
+Status Server::Impl::open_stores() {
   ballast.release();
-  warn_if_full(options.data_dir);
+  warn_if_full(data_dir());
+  if (file.former_id && is_marked_catching_up(data_dir()) &&
+      services.space.room_bytes(data_dir()) == 0)
+    return repair_lacks_room();
+  if (Status s = mend_node_files(data_dir()); !s.ok()) return s;
   if (Status s = keys.update(std::exchange(options.master_keys, {})); !s.ok()) return s;
   if (Status s = hosted.open(); !s.ok()) return s;
-  if (Status s = replica.open(keys); !s.ok()) return repair_if_damaged(s);
-  if (Status s = finish_first_start(); !s.ok()) return s;
-  if (Status s = replica.start({identity, options.cluster, file.removed, salvages}); !s.ok())
-    return repair_if_damaged(s);
+  return on_default_failed(replica.open(keys));
+}
+
+Status Server::Impl::start_replicas() {
+  if (Status s = replica.start({identity, options.cluster, file.removed}); !s.ok())
+    return on_default_failed(s);
   if (Status s = hosted.start(identity); !s.ok()) return s;
-  if (options.keeps_etcd_out) keep_etcd_out(options.data_dir);
-  blame.open(options.data_dir, options.node.disk_reserve_bytes);
+  if (options.keeps_etcd_out) keep_etcd_out(data_dir());
+  blame.open(data_dir(), options.replica.node.disk_reserve_bytes);
+  started_ms = services.clock.now_ms();
   disk_monitor.start(
-      {options.data_dir + "/log", options.data_dir + "/state", options.data_dir + "/journal"},
+      {layout::path(data_dir(), layout::kLog), layout::path(data_dir(), layout::kState),
+       layout::path(data_dir(), layout::kJournal)},
       std::bind_front(&Impl::on_disk_use, this));
-  // The state may lag far behind the log, and stale reads and snapshots would show that.
-  wait_until(salvages ? UINT32_MAX : kReplayWaitMs, [this] {
+  return Status();
+}
+
+// The state may lag far behind the log, and stale reads and snapshots would show that.
+Status Server::Impl::await_replay() {
+  wait_until(kReplayWaitMs, [this] {
     return failed || (replica.has_replayed() &&
-                      std::ranges::all_of(hosted.running(), &HostedReplica::has_replay_ended));
+                      std::ranges::all_of(registry.running(), &HostedReplica::has_replay_ended));
   });
   bool must_stop = false;
-  hosted.check_catalog([&] {
+  registry.check_catalog([&] {
     must_stop = options.is_stop_requested();
     return must_stop || failed || removed;
   });
-  return must_stop ? Status(Code::kCancelled, "the node was told to stop") : start_apis();
+  return must_stop ? Status(Code::kCancelled, "the node was told to stop") : Status();
 }
 
 void Server::Impl::each_replica(const std::function<void(Replica&)>& visit) {
   visit(replica);
-  for (const ReplicaSet::ReplicaPtr& other : hosted.running()) visit(other->replica());
+  for (const ReplicaRegistry::ReplicaPtr& other : registry.running()) visit(other->replica());
 }
 
 void Server::Impl::on_controller(Controller* controller) {
   host.open_for_peers(controller, std::bind_front(&Replica::accept_snapshot, &replica));
 }
 
-Status Server::Impl::prepare_salvage() {
-  if (!identity.joined()) {
-    return invalid(fmt::format("{0} has no data of a cluster to salvage: delete {0}/SALVAGE",
-                               options.data_dir));
+Status Server::Impl::find_restore(const IdentityFile* known) {
+  if (options.replica.auth.stores_plaintext && (fresh || !known->restored_file)) {
+    if (Status s = check_may_decrypt(data_dir(), options.master_keys.restore_key); !s.ok())
+      return s;
   }
-  host.isolate();
-  options.auth.is_salvage = true;
-  options.auth.stale_ms_max = 0;  // no leader will ever confirm the access rules
-  // A salvage converts nothing.
-  options.log = std::exchange(options.old_log, {}).value_or(options.log);
-  options.state = std::exchange(options.old_state, {}).value_or(options.state);
-  return Status();
+  if (!options.cluster.initial_members.empty() && awaits_restore_voters(data_dir())) {
+    restart_options = options;
+    return defer_restore(&options);
+  }
+  Result<std::optional<RestoreFile>> found = find_restore_file(
+      data_dir(), known, options.cluster.bootstrap, options.master_keys.restore_key);
+  if (found) restore = std::move(*found);
+  return found.status();
 }
 
-// The replica of `default` stays closed, so its damage does not matter.
-Status Server::Impl::open_for_keyspace_salvage() {
-  Status status = load_identity();
-  if (status.ok()) status = prepare_salvage();
-  if (status.ok()) status = convert_storage();
-  if (status.ok()) status = hosted.claim(options, file, salvages);
-  if (status.ok()) status = keys.update(std::exchange(options.master_keys, {}));
-  if (!status.ok()) return status;
-  status = hosted.open();
-  if (status.code() != Code::kCorrupt) return status;
-  return corrupt(status.message() +
-                 "; --salvage-without-journal can lose the newest writes, but saves the rest");
+// A conversion needs intact stores, so it waits for the first start after a repair.
+void Server::Impl::choose_plugins() {
+  if (options.replica.log.id == file.log_plugin)
+    options.old_log.reset();  // converted before a restart
+  if (options.replica.state.id == file.state_plugin) options.old_state.reset();
+  const bool is_damaged =
+      attempts->postpones_conversion || file.former_id || layout::has(data_dir(), layout::kRepair);
+  if (!is_damaged || (!options.old_log && !options.old_state)) return;
+  KVS_LOG(
+      kWarn, "storage",
+      "keeping log={} state={} for now, because of damage: a start after the repair converts them",
+      file.log_plugin, file.state_plugin);
+  options.replica.log = std::exchange(options.old_log, {}).value_or(options.replica.log);
+  options.replica.state = std::exchange(options.old_state, {}).value_or(options.replica.state);
 }
 
 Status Server::Impl::load_identity() {
-  Result<std::optional<IdentityFile>> found = read_identity(options.data_dir);
+  Result<std::optional<IdentityFile>> found = read_identity(data_dir());
   if (!found) return found.status();
   fresh = !found->has_value();
   const IdentityFile* known = fresh ? nullptr : &**found;
-  if (Status s = keys.open(options.data_dir, known, options.master_keys); !s.ok()) return s;
-  options.auth.stores_plaintext = keys.keyring() == nullptr;
-  if (options.auth.stores_plaintext && (fresh || !known->restored_file)) {
-    if (Status s = check_may_decrypt(options.data_dir, options.master_keys.restore_key); !s.ok())
-      return s;
-  }
-  if (!options.cluster.initial_members.empty() && awaits_restore_voters(options.data_dir)) {
-    restart_options = options;
-    if (Status s = defer_restore(&options); !s.ok()) return s;
-  } else {
-    Result<std::optional<RestoreFile>> to_restore = find_restore_file(
-        options.data_dir, known, options.cluster.bootstrap, options.master_keys.restore_key);
-    if (!to_restore) return to_restore.status();
-    restore = std::move(*to_restore);
-  }
+  if (Status s = keys.open(data_dir(), known, options.master_keys); !s.ok()) return s;
+  options.replica.auth.stores_plaintext = keys.keyring() == nullptr;
+  if (Status s = find_restore(known); !s.ok()) return s;
   if (fresh) {
     file.id = stand_in ? stand_in->id : make_node_id();
     file.name = options.name;
-    file.log_plugin = options.log.id;
-    file.state_plugin = options.state.id;
+    file.log_plugin = options.replica.log.id;
+    file.state_plugin = options.replica.state.id;
     file.sealed = keys.keyring() != nullptr;
   } else {
     file = **found;
+    choose_plugins();
     if (Status s = check_identity(with_old_plugins(options), options.name, file); !s.ok()) return s;
   }
   if (file.former_id)
     announce_repair(file.former_id, "this node is being repaired, and waits for its cluster",
                     &options.cluster);
-  show_damage_time();
+  if (file.damage_time_ms != 0) services.show_damage_time(file.damage_time_ms);
+  options.replica.node.node_info_json = node_info_json(options);
   identity.former_id = options.cluster.former_id;
   identity.cluster = file.cluster;
   identity.id = file.id;
   identity.name = file.name;
   for (const auto& [role, use] :
-       {std::pair{"log", &options.log}, std::pair{"state", &options.state},
+       {std::pair{"log", &options.replica.log}, std::pair{"state", &options.replica.state},
         std::pair{"transport", &options.transport}}) {
     identity.plugins.push_back(fmt::format("{}={}/{}", role, use->id, use->version));
   }
-  identity.allows_plaintext = options.auth.accepts_plaintext_data;
+  identity.allows_plaintext = options.replica.auth.accepts_plaintext_data;
   if (const PluginUse use = encryption_plugin(options); file.sealed)
     identity.plugins.push_back(fmt::format("encryption={}/{}", use.id, use.version));
   return Status();
@@ -178,13 +199,19 @@ Status Server::Impl::load_identity() {
 
 Status Server::Impl::convert_storage() {
   if (fresh) return Status();
-  if (Status s = settle_staged_stores(options.data_dir, file, keys.keyring()); !s.ok()) return s;
+  if (Status s = settle_staged_stores(data_dir(), file, keys.keyring()); !s.ok()) return s;
   if (!options.old_log && !options.old_state) return Status();
   Conversion conversion(options, keys, &file);
-  if (Status s = conversion.check(); !s.ok()) return s;
-  ballast.release();
-  if (Status s = keys.update(options.master_keys); !s.ok()) return s;
-  return conversion.run();
+  Status status = conversion.check();
+  if (status.ok()) {
+    ballast.release();
+    status = keys.update(options.master_keys);
+  }
+  if (status.ok()) status = conversion.run();
+  if (!is_damaged_store(status)) return status;
+  KVS_LOG(kError, "storage", "cannot convert {}: {}", data_dir(), status.message());
+  must_restart = attempts->postpones_conversion = true;
+  return status;
 }
 
 Status Server::Impl::open_transport() {
@@ -203,16 +230,17 @@ Status Server::Impl::open_transport() {
   o.listen_address = options.bind_address;
   o.config_json = options.transport.config_json;
   o.lane_queue_bytes_max = options.lane_queue_bytes_max;
-  o.message_bytes_max = options.node.message_bytes_max;
+  o.message_bytes_max = options.replica.node.message_bytes_max;
   Result<plugin::Transport> opened = plugin::Transport::open(
       static_cast<const kvs_transport_api*>(options.transport.table), options.transport.host, o,
-      &host, {options.checked, options.transport.id});
+      &host, {options.replica.checked, options.transport.id});
   if (!opened) return with_role("transport", options.transport, opened.status());
-  transport = std::move(*opened);
-  host.attach(&transport);
+  services.transport = std::move(*opened);
+  host.attach(&services.transport);
   if (Status s = options.transport.check_opened(); !s.ok()) return s;
-  if (Status s = transport.start(); !s.ok()) return with_role("transport", options.transport, s);
-  Result<std::string> bound = transport.bound_address();
+  if (Status s = services.transport.start(); !s.ok())
+    return with_role("transport", options.transport, s);
+  Result<std::string> bound = services.transport.bound_address();
   if (!bound) return with_role("transport", options.transport, bound.status());
   if (options.advertise_address.empty()) {
     // The host as configured (it may be a name), the port as bound (it may have been 0).
@@ -227,7 +255,8 @@ void Server::Impl::on_view(const NodeView& view) {
   for (const MemberInfo& member : view.membership.members())
     name_node(member.id.value, member.name);
   record_feature_level(view.identity.version_min);
-  if (view.removed && !salvages) on_removed();
+  record_is_alone(view);
+  if (view.removed && !rejoins_for_repair()) on_removed();
   const bool was_host_only = replica.engine()->is_host_only();
   replica.publish(view);
   // Watches that were opened before the node joined would never see a change.
@@ -237,7 +266,7 @@ void Server::Impl::on_view(const NodeView& view) {
   if (options.on_voters) options.on_voters(view.voters);
   if (restart_options && !view.voters.empty()) {
     restart_options.reset();
-    discard_restore_file(options.data_dir);
+    discard_restore_file(data_dir());
   }
 }
 
@@ -249,6 +278,9 @@ Status Server::Impl::save_identity(const Identity& joined) {
   if (restart_options) {
     if (Status s = check_may_join(*restart_options, joined.cluster); !s.ok()) return s;
   }
+  if (file.cluster != wire::ClusterId{} && file.cluster != joined.cluster) {
+    if (Status s = replica.forget_holdings(); !s.ok()) return s;
+  }
   return update_identity(&IdentityFile::cluster, joined.cluster);
 }
 
@@ -257,6 +289,16 @@ void Server::Impl::record_feature_level(uint32_t level) {
   if (level <= std::max(file.feature_level, kv::kFeatureLevelMin)) return;
   if (Status s = update_identity(&IdentityFile::feature_level, level); !s.ok())
     KVS_LOG(kWarn, "server", "cannot record the feature level: {}", s.message());
+}
+
+// A start that cannot open the stores must know if any member could replace them.
+void Server::Impl::record_is_alone(const NodeView& view) {
+  const auto has_replica = [](const MemberInfo& member) { return !member.host_only; };
+  const bool is_alone = view.membership.find(view.id) != nullptr &&
+                        !view.membership.is_host_only(view.id) &&
+                        std::ranges::count_if(view.membership.members(), has_replica) == 1;
+  if (Status s = update_identity(&IdentityFile::is_alone, is_alone); !s.ok())
+    KVS_LOG(kWarn, "server", "cannot record the number of members: {}", s.message());
 }
 
 // Ends the calls in progress. EngineRouter refuses new ones.
@@ -279,26 +321,26 @@ Status Server::Impl::finish_first_start() {
   if (!fresh && !file.lacks_stores) return Status();
   if (Status s = replica.check_is_new(); !s.ok()) return s;
   file.lacks_stores = false;
-  if (Status s = mark_catching_up(options.data_dir); !s.ok()) return s;
-  return write_identity(options.data_dir, file);
+  if (Status s = mark_catching_up(data_dir()); !s.ok()) return s;
+  return write_identity(data_dir(), file);
 }
 
 void Server::Impl::on_disk_use(const DiskUse& use) {
-  const uint64_t reserve = options.node.disk_reserve_bytes;
+  const uint64_t reserve = options.replica.node.disk_reserve_bytes;
   uint64_t needed = 0;
   each_replica([&needed](const Replica& one) { needed += one.disk_bytes_needed(); });
   ballast.on_free_space(available_bytes(use.free_bytes, needed, reserve));
   each_replica([&needed](const Replica& one) { needed += one.disk_bytes_for_deletes(); });
-  hosted.space().set_needed_bytes(needed);
+  services.space.set_needed_bytes(needed);
   const uint64_t wanted = sufficient_bytes(reserve);
-  const uint64_t missing =
-      wanted - std::min(wanted, available_bytes(use.free_bytes, needed, reserve));
-  const std::vector<ReplicaSet::ReplicaPtr> others = hosted.running();
+  const uint64_t available = available_bytes(use.free_bytes, needed, reserve);
+  const uint64_t missing = wanted - std::min(wanted, available);
+  const std::vector<ReplicaRegistry::ReplicaPtr> others = registry.running();
   std::vector<std::string> folders{"."};
-  for (const ReplicaSet::ReplicaPtr& other : others)
-    folders.push_back("replicas" / std::filesystem::path(other->folder()).filename());
-  blame.update(clock.now_ms(), folders, missing, [this](const std::string& folder) {
-    return used_bytes_of(options.data_dir + '/' + folder + "/state");
+  for (const ReplicaRegistry::ReplicaPtr& other : others)
+    folders.push_back(layout::kReplicas / std::filesystem::path(other->folder()).filename());
+  blame.update(services.clock.now_ms(), folders, missing, [this](const std::string& folder) {
+    return used_bytes_of(layout::path(layout::path(data_dir(), folder), layout::kState));
   });
   const auto pressure_on = [&](const std::string& folder) {
     return Replica::DiskPressure{needed, missing != 0, blame.is_bystander(folder)};
@@ -307,18 +349,19 @@ void Server::Impl::on_disk_use(const DiskUse& use) {
   replica.on_disk_use({use.free_bytes, {used[0] + used[2], used[1]}}, pressure_on("."));
   for (size_t i = 0; i < others.size(); ++i)
     others[i]->on_disk_use(use.free_bytes, pressure_on(folders[i + 1]));
-  maybe_end_repair();
+  if (!stand_in) file_keeper.check(services.clock.now_ms());
+  follow_repair(services.clock.now_ms(), /*is_disk_low=*/available < reserve);
 }
 
 Status Server::Impl::open_apis() {
   ListenCheck addresses;
   for (const ApiUse& use : options.apis) {
-    frontends.push_back(std::make_unique<EngineRouter>(use, frontends.size(), &hosted, &removed));
+    frontends.push_back(std::make_unique<EngineRouter>(use, frontends.size(), &registry, &removed));
     const std::string advertise = advertised_address(use, identity.raft_address);
     Result<plugin::Api> api = plugin::Api::open(
         static_cast<const kvs_api_api*>(use.plugin.table), use.plugin.host,
         {use.name, use.listen_address, advertise, use.plugin.config_json, identity.name},
-        frontends.back()->table(), {options.checked, use.plugin.id});
+        frontends.back()->table(), {options.replica.checked, use.plugin.id});
     if (!api) return with_role("api", use.plugin, api.status());
     if (Status s = use.plugin.check_opened(); !s.ok()) return s;
     apis.push_back(std::move(*api));
@@ -358,22 +401,23 @@ void Server::Impl::stop() {
   hosted.stop_hosting();
   stop_step = "the leadership transfer";
   each_replica(&Replica::begin_drain);
-  const uint64_t drained_ms = clock.now_ms() + options.drain_ms;
+  const uint64_t drained_ms = services.clock.now_ms() + options.drain_ms;
   each_replica([drained_ms](Replica& one) { one.end_drain(drained_ms); });
-  gate_resources.login.cancel();
+  services.gate_resources.login.cancel();
   stop_step = "the requests in progress";
-  wait_until(1'000,
-             [this] { return budgets.proposals.items() == 0 && budgets.reads.items() == 0; });
+  wait_until(1'000, [this] {
+    return services.budgets.proposals.items() == 0 && services.budgets.reads.items() == 0;
+  });
   stop_step = "the API plugins";
   for (plugin::Api& api : apis) api.stop();
   stop_step = "the disk monitor";
   disk_monitor.stop();
   stop_step = "the access checks";
-  gate_resources.login.stop();
+  services.gate_resources.login.stop();
   each_replica(&Replica::stop_serving);
   stop_step = "the transport plugin";
-  log_statistics("transport", transport);
-  if (transport.is_open()) transport.stop();
+  log_statistics("transport", services.transport);
+  if (services.transport.is_open()) services.transport.stop();
   each_replica(&Replica::stop_threads);
   stop_step = "the closing of the API plugins";
   apis.clear();
@@ -382,14 +426,13 @@ void Server::Impl::stop() {
   replica.release();
   frontends.clear();
   stop_step = "the closing of the transport plugin";
-  if (transport.is_open()) transport.close();
+  if (services.transport.is_open()) services.transport.close();
   replica.close();
 }
 
 Server::Server(ProcessOptions options)
-    : options_(options), impl_(std::make_unique<Impl>(std::move(options))) {
+    : options_(options), impl_(std::make_unique<Impl>(std::move(options), &attempts_)) {
   options_.master_keys = {};
-  options_.old_log = options_.old_state = std::nullopt;  // converted by then
 }
 
 Server::~Server() {
@@ -410,7 +453,7 @@ Status Server::restart() {
   if (!keys) return keys.status();
   options.master_keys = std::move(*keys);
   impl_.reset();
-  impl_ = std::make_unique<Impl>(std::move(options));
+  impl_ = std::make_unique<Impl>(std::move(options), &attempts_);
   return start();
 }
 
@@ -423,27 +466,14 @@ Status Server::update_keyring(const MasterKeys& master) {
 }
 
 void Server::set_policies(const HistoryLimits& history, const MembershipPolicy& membership) {
-  options_.node.history = history;
+  options_.replica.node.history = history;
   options_.cluster.membership = membership;
   impl_->host.set_policy(membership);
-  impl_->hosted.set_history(history);
+  impl_->registry.set_history(history);
   impl_->replica.post([impl = impl_.get(), history, membership](Node& node) {
     node.set_history_limits(history);
     impl->replica.controller().set_policy(membership);
   });
-}
-
-Status Server::read_snapshot(const std::function<Status(std::string_view)>& sink) {
-  if (impl_->failed) return {impl_->damaged ? Code::kCorrupt : Code::kIo, "the node has failed"};
-  if (const std::string& name = options_.salvaged_keyspace; !name.empty())
-    return impl_->hosted.salvage(name, impl_->identity, sink);
-  impl_->hosted.warn_of_remote_keyspaces();
-  if (impl_->replica.engine()->is_host_only())
-    return invalid("this node is host-only, and has no replica of the keyspace 'default'");
-  const auto view = impl_->replica.engine()->parts().state->open_view();
-  if (!view) return view.status();
-  return export_snapshot_file(view->get(), impl_->identity, impl_->keys.keyring() != nullptr,
-                              impl_->clock.wall_ms(), sink);
 }
 
 void Server::control(ControlPtr control) {

@@ -14,6 +14,7 @@
 #include "base/status.hpp"
 #include "node/requests.hpp"
 #include "runtime/options.hpp"
+#include "runtime/repair/node_repair.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -35,12 +36,9 @@ class Server {
   // Replaces Options::history and ClusterOptions::membership. Call it after a successful start().
   void set_policies(const HistoryLimits& history, const MembershipPolicy& membership);
   // They may be changed at any time.
-  LoadOptions* load_options() const { return options_.load.get(); }
+  LoadOptions* load_options() const { return options_.replica.load.get(); }
   // Runs a verb on the raft thread, without an access check. Call it after start() has succeeded.
   void control(ControlPtr control);
-  // Delivers a snapshot file of `default`, or of `salvaged_keyspace`, in pieces, under the same
-  // conditions.
-  Status read_snapshot(const std::function<Status(std::string_view)>& sink);
   // Returns a static string that names the current step of stop(). Thread-safe.
   const char* stop_step() const noexcept;
 
@@ -51,6 +49,7 @@ class Server {
  private:
   struct Impl;
   ProcessOptions options_;  // for restart()
+  RepairAttempts attempts_;
   std::unique_ptr<Impl> impl_;
 };
 

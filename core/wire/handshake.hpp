@@ -16,6 +16,9 @@ namespace kvstore::wire {
 using ClusterId = std::array<uint8_t, 16>;  // a UUID; all zero until the node joins a cluster
 std::string cluster_id_text(const ClusterId& id);
 
+// Higher ids are provisional: they stand for an address at which no node is known yet.
+inline constexpr uint64_t kNodeIdMax = (uint64_t{1} << 63) - 1;
+
 struct HandshakeMember {
   uint64_t id = 0;
   std::string name;

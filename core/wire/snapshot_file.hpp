@@ -49,27 +49,6 @@ struct SnapshotFileHeader {
 inline constexpr uint32_t kSnapshotFileFormat = 1;
 inline constexpr size_t kSnapshotFileHeaderBytesMax = 1 << 20;
 
-// `kvstore-server --bootstrap` restores the new cluster from this file if it finds it in an
-// otherwise empty data directory.
-inline constexpr const char* kRestoreFileName = "restore.snapshot";
-// The restore plan, in the same directory: {"file": snapshot fingerprint, "revision": initial
-// revision}.  Without this file the revision is raised by kRevisionGap.  If changes must be
-// replayed, it also has "changes": {"checksum": CRC-32C of their plaintext, "last": revision}.
-// With "drop_users": true, the access rules are not restored.
-inline constexpr const char* kRestorePlanName = "restore.json";
-// The plan's "format", which also covers the file of changes.  A plan without it has format 1.
-inline constexpr uint64_t kRestorePlanFormat = 1;
-// The format if the file of changes has events.
-inline constexpr uint64_t kRestorePlanEventsFormat = 2;
-// The changes to replay (replay_file.hpp).  They are encrypted with the snapshot file's key.
-inline constexpr const char* kRestoreChangesName = "restore.changes";
-// Returns true for these three names, and for their temporary names, which end with ".tmp".
-inline bool is_restore_file(std::string_view name) {
-  if (name.ends_with(".tmp")) name.remove_suffix(4);
-  return name == kRestoreFileName || name == kRestorePlanName || name == kRestoreChangesName;
-}
-// The files for a keyspace of a running cluster go into a subdirectory with its name.
-inline constexpr const char* kKeyspaceRestoresName = "restores";
 using kv::kRevisionGap;
 
 std::string encode_snapshot_file_header(const SnapshotFileHeader& header);

@@ -30,7 +30,7 @@ class ConfigWatcher {
   static constexpr std::chrono::seconds kInterval{2};
 
   bool has_changed() {
-    const Result<std::string> text = node::runtime::read_whole_file(path_);
+    const Result<std::string> text = read_whole_file(path_);
     return text && std::exchange(text_, *text) != *text;
   }
 

@@ -32,7 +32,6 @@
 #include "host/daemon/health_reporter.hpp"
 #include "host/daemon/history_choice.hpp"
 #include "host/daemon/notify.hpp"
-#include "runtime/salvage/salvage.hpp"
 #include "host/daemon/secrets.hpp"
 #include "host/daemon/server_options.hpp"
 #include "host/daemon/start_check.hpp"
@@ -47,6 +46,7 @@
 #include "host/tls/service.hpp"
 #include "runtime/audit/log.hpp"
 #include "runtime/disk/etcd_folder.hpp"
+#include "runtime/salvage/salvage.hpp"
 
 namespace kvstore::host {
 namespace {
@@ -294,7 +294,9 @@ void connect_tls(tls::Service* tls, node::runtime::ProcessOptions* options) {
   tls->set_former_members([members, own = options->name](const std::string& name) {
     return name != own && members->load()->is_retired_name(name);
   });
-  options->node.certificate_problem = [tls] { return tls->expiry_problem(std::time(nullptr)); };
+  options->replica.node.certificate_problem = [tls] {
+    return tls->expiry_problem(std::time(nullptr));
+  };
 }
 
 Status start_server(node::runtime::Server* server, const Notifier& notifier) {
@@ -438,19 +440,21 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
     const Result<CommandLine> current = read_command_line(arguments);
     return load_master_keys((current ? current->config : config).encryption, &key_sources);
   };
-  if (line.has_detailed_exit_code) options->repairs = false;  // its supervisor does that
   warn_of_own_host(*tls, &config);
   for (const std::string& warning : config.warnings) KVS_LOG(kWarn, "config", "{}", warning);
   if (line.action == Action::kSalvage) {
+    const auto print_loss = [](const std::string& keyspace, const std::string& what) {
+      print_result(fmt::format("lost in {}: {}", keyspace, what));
+    };
     status = salvage(*options, line.salvage,
-                     [](const std::string& file) { print_result("saved " + file); });
+                     {[](const std::string& file) { print_result("saved " + file); }, print_loss});
     return status.ok() ? 0 : report_error(status.message(), exit_code_of(status, line));
   }
   if (!opens_data) return report_check(config, *options, changes);
   node::runtime::AuditLog audit(make_audit_options(config), metrics->table());
   if (!config.audit.file.empty()) {
     if (Status s = audit.start(); !s.ok()) return report_error(s.message(), 1);
-    options->audit = &audit;
+    options->replica.audit = &audit;
   }
   return serve(line, std::move(*options), tls,
                [&](const char* cause, node::runtime::Server* server) {

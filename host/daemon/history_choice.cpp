@@ -5,27 +5,24 @@
 #include "base/log.hpp"
 #include "data_dir/durable_file.hpp"
 #include "data_dir/identity_file.hpp"
+#include "data_dir/layout.hpp"
 #include "runtime/stores/restore_file.hpp"
-#include "wire/etcd_guard.hpp"
 
 namespace kvstore::host {
 namespace {
 
-constexpr const char* kHistoryFileName = "HISTORY";
-
 // Returns true if the directory, which has no record yet, has the data of etcd's clients.
 bool seems_to_serve_etcd(const std::string& data_dir) {
-  const auto identity = node::runtime::read_identity(data_dir);
+  const auto identity = read_identity(data_dir);
   if (identity && !*identity) return node::runtime::is_restore_of_etcd(data_dir);
   // Every release leaves the guard file if it runs with the compatibility etcd, or restores.
   std::error_code ignored;
   return identity && !(*identity)->restored_file &&
-         std::filesystem::is_regular_file(data_dir + '/' + wire::kEtcdGuardName, ignored);
+         std::filesystem::is_regular_file(layout::path(data_dir, layout::kEtcdFolder), ignored);
 }
 
 std::string recorded_history(const std::string& data_dir) {
-  const Result<std::string> text =
-      node::runtime::read_whole_file(data_dir + '/' + kHistoryFileName);
+  const Result<std::string> text = read_whole_file(layout::path(data_dir, layout::kHistory));
   const bool keeps = text ? *text != "recent\n" : seems_to_serve_etcd(data_dir);
   return keeps ? "until_compacted" : "recent";
 }
@@ -45,11 +42,11 @@ void recall_history(Config* config) {
 void record_history(const std::string& data_dir, const HistoryConfig& history) {
   // The signs of etcd may not last, so only a record keeps the history for certain.
   std::error_code ignored;
-  const bool is_certain = history.keep == "recent" ||
-                          std::filesystem::exists(data_dir + '/' + kHistoryFileName, ignored);
+  const bool is_certain =
+      history.keep == "recent" ||
+      std::filesystem::exists(layout::path(data_dir, layout::kHistory), ignored);
   if (is_certain && recorded_history(data_dir) == history.keep) return;
-  const Status status =
-      node::runtime::write_durable_file(data_dir, kHistoryFileName, history.keep + '\n');
+  const Status status = write_durable_file(data_dir, layout::kHistory, history.keep + '\n');
   if (!status.ok()) KVS_LOG(kWarn, "server", "cannot record history.keep: {}", status.message());
 }
 

@@ -25,32 +25,32 @@ uint64_t ticks(uint64_t ms, uint64_t tick_ms) {
 void set_raft(const Config& config, ProcessOptions* out) {
   const RaftConfig& c = config.raft;
   // A quarter of a heartbeat is fine enough to randomise elections and cheap when idle.
-  out->tick_ms = std::max<uint64_t>(1, c.heartbeat_ms / 4);
-  out->node.step_ms_max = std::max(out->node.step_ms_max, 4 * out->tick_ms);
-  raft::Options& raft = out->node.raft;
-  raft.heartbeat_ticks = static_cast<uint32_t>(ticks(c.heartbeat_ms, out->tick_ms));
-  raft.election_ticks = static_cast<uint32_t>(ticks(c.election_timeout_ms, out->tick_ms));
+  out->replica.tick_ms = std::max<uint64_t>(1, c.heartbeat_ms / 4);
+  out->replica.node.step_ms_max = std::max(out->replica.node.step_ms_max, 4 * out->replica.tick_ms);
+  raft::Options& raft = out->replica.node.raft;
+  raft.heartbeat_ticks = static_cast<uint32_t>(ticks(c.heartbeat_ms, out->replica.tick_ms));
+  raft.election_ticks = static_cast<uint32_t>(ticks(c.election_timeout_ms, out->replica.tick_ms));
   // Add one tick, because a write may start just before a tick.
-  raft.disk_stall_ticks = static_cast<uint32_t>(ticks(c.disk_stall_ms, out->tick_ms)) + 1;
-  out->node.apply_delay_ms_max = c.disk_stall_ms;
+  raft.disk_stall_ticks = static_cast<uint32_t>(ticks(c.disk_stall_ms, out->replica.tick_ms)) + 1;
+  out->replica.node.apply_delay_ms_max = c.disk_stall_ms;
   // Subtract two ticks: the first tick after a response may come immediately, and any tick may be
   // slightly late.
-  if (c.lease_reads) raft.vote_promise_ms = (raft.election_ticks - 2) * out->tick_ms;
-  out->node.clock_drift_percent = c.clock_drift_percent;
+  if (c.lease_reads) raft.vote_promise_ms = (raft.election_ticks - 2) * out->replica.tick_ms;
+  out->replica.node.clock_drift_percent = c.clock_drift_percent;
   raft.append_bytes_max = c.append_message_bytes_max;
   raft.inflight_messages_max = static_cast<uint32_t>(c.inflight_messages_max);
   raft.inflight_bytes_max = c.inflight_bytes_max;
   raft.uncommitted_bytes_max = c.uncommitted_bytes_max;
   raft.entry_cache_bytes = c.entry_cache_bytes;
-  out->node.read_retry_ms = std::max<uint64_t>(50, c.election_timeout_ms / 2);
-  out->node.trailing_entries = c.trailing_entries;
-  out->node.trailing_bytes = c.trailing_bytes;
+  out->replica.node.read_retry_ms = std::max<uint64_t>(50, c.election_timeout_ms / 2);
+  out->replica.node.trailing_entries = c.trailing_entries;
+  out->replica.node.trailing_bytes = c.trailing_bytes;
   out->lane_queue_bytes_max = c.lane_queue_bytes_max;
 }
 
 void set_limits(const Config& config, ProcessOptions* out) {
   const LimitsConfig& c = config.limits;
-  node::runtime::EngineLimits& limits = out->limits;
+  node::runtime::EngineLimits& limits = out->replica.limits;
   limits.request_timeout_ms = c.request_timeout_ms;
   limits.key_bytes_max = c.key_bytes_max;
   limits.value_bytes_max = c.value_bytes_max;
@@ -64,24 +64,26 @@ void set_limits(const Config& config, ProcessOptions* out) {
   limits.uploads_max = c.uploads_max;
   limits.watches_max = c.watches_max;
   limits.watch_lag_bytes_max = c.watch_lag_bytes_max;
-  out->node.upload_idle_ms = c.upload_idle_ms;
-  out->node.forwarded_requests_max = c.forwarded_requests_max;
-  out->node.forwarded_bytes_max = c.forwarded_bytes_max;
-  out->node.disk_reserve_bytes = c.disk_reserve_bytes;
-  out->node.quota_bytes = c.quota_bytes;
-  out->keyspace_cache_percent = static_cast<uint32_t>(c.keyspace_cache_percent);
-  out->node.sync_interval_ms = config.state_sync.interval_ms;
-  out->node.sync_bytes = config.state_sync.bytes;
-  out->node.snapshot_hold_ms = config.snapshot.hold_ms;
-  if (config.integrity.mode != "off") out->node.verify_interval_ms = config.integrity.interval_ms;
-  out->node.lease_checkpoint_ms = config.leases.checkpoint_ms;
-  set_load_options(config.load, out->load.get());
-  out->repairs = config.integrity.mode == "repair";
-  out->node.history = history_limits(config.history);
-  out->snapshot_chunk_timeout_ms = static_cast<uint32_t>(config.snapshot.chunk_timeout_ms);
+  out->replica.node.upload_idle_ms = c.upload_idle_ms;
+  out->replica.node.forwarded_requests_max = c.forwarded_requests_max;
+  out->replica.node.forwarded_bytes_max = c.forwarded_bytes_max;
+  out->replica.node.disk_reserve_bytes = c.disk_reserve_bytes;
+  out->replica.node.quota_bytes = c.quota_bytes;
+  out->replica.keyspace_cache_percent = static_cast<uint32_t>(c.keyspace_cache_percent);
+  out->replica.node.sync_interval_ms = config.state_sync.interval_ms;
+  out->replica.node.sync_bytes = config.state_sync.bytes;
+  out->replica.node.snapshot_hold_ms = config.snapshot.hold_ms;
+  if (config.integrity.mode != "off")
+    out->replica.node.verify_interval_ms = config.integrity.interval_ms;
+  out->replica.node.lease_checkpoint_ms = config.leases.checkpoint_ms;
+  set_load_options(config.load, out->replica.load.get());
+  out->replica.node.repairs = config.integrity.mode == "repair";
+  out->replica.node.history = history_limits(config.history);
+  out->replica.snapshot_chunk_timeout_ms = static_cast<uint32_t>(config.snapshot.chunk_timeout_ms);
   limits.blobs_max = config.snapshot.downloads_max;
   limits.blob_idle_ms_max = config.snapshot.download_idle_ms;
-  out->snapshot_finish_timeout_ms = static_cast<uint32_t>(config.snapshot.finish_timeout_ms);
+  out->replica.snapshot_finish_timeout_ms =
+      static_cast<uint32_t>(config.snapshot.finish_timeout_ms);
 }
 
 Result<std::string> hash_password_in(const std::string& file, uint64_t cost, bool for_etcd) {
@@ -101,7 +103,7 @@ Result<std::string> hash_password_in(const std::string& file, uint64_t cost, boo
 
 Status set_auth(const Config& config, ProcessOptions* out) {
   const AuthConfig& c = config.auth;
-  node::runtime::AuthOptions& auth = out->auth;
+  node::runtime::AuthOptions& auth = out->replica.auth;
   auth.required = c.required;
   auth.client_certificates = config.tls.mode(KVS_TLS_CLIENTS) != KVS_TLS_OFF &&
                              config.tls.asks_clients() && config.tls.certificate_users;
@@ -241,49 +243,51 @@ Result<ProcessOptions> make_server_options(const Config& config, Loader* loader,
   out.version = version;
   out.commit = source_commit();
   out.name = config.node_id;
-  out.data_dir = config.data_dir;
+  out.replica.data_dir = config.data_dir;
   out.bind_address = config.bind_address;
   out.advertise_address = config.advertise_address;
-  out.checked = config.checked;
-  out.peers_tls_required = config.tls.mode(KVS_TLS_PEERS) == KVS_TLS_REQUIRED;
-  out.node.cluster_name = config.cluster_name;
-  out.node.zone = zone_of(config);
+  out.replica.checked = config.checked;
+  out.replica.peers_tls_required = config.tls.mode(KVS_TLS_PEERS) == KVS_TLS_REQUIRED;
+  out.replica.node.cluster_name = config.cluster_name;
+  out.replica.node.zone = zone_of(config);
   out.cluster.peers = config.peers;
   out.cluster.bootstrap = config.bootstrap;
   out.cluster.cluster_token = config.initial_cluster_token;
-  out.node.hold_feature_level = config.hold_feature_level;
+  out.replica.node.hold_feature_level = config.hold_feature_level;
   for (const std::string& listed : config.initial_members) {
     const size_t equals = listed.find('=');
     out.cluster.initial_members.push_back({listed.substr(0, equals), listed.substr(equals + 1)});
   }
   out.cluster.membership = membership_policy(config.membership);
-  out.metrics = metrics->table();
-  out.has_etcd_metrics = config.compatibility == "etcd";
+  out.replica.metrics = metrics->table();
+  out.replica.has_etcd_metrics = config.compatibility == "etcd";
   out.keeps_etcd_out = config.compatibility == "etcd";
   out.sets_etcd_data_aside = out.keeps_etcd_out && config.set_etcd_data_aside;
-  out.metrics_text = [metrics] { return metrics->expose(); };
+  out.replica.metrics_text = [metrics] { return metrics->expose(); };
   out.add_keyspace_metrics = [metrics](node::runtime::ReplicaOptions* keyspace) {
     const std::shared_ptr<const Metrics> own = metrics->add_keyspace(keyspace->keyspace);
     keyspace->metrics = own->table();
     keyspace->metrics_text = [own] { return own->expose(); };
   };
-  out.find_backup_time = find_backup_time;
+  out.replica.find_backup_time = find_backup_time;
   set_raft(config, &out);
   set_limits(config, &out);
   if (Status s = set_auth(config, &out); !s.ok()) return s;
-  const bool has_open_peers = !(out.peers_tls_required && out.auth.verifies_peers);
+  const bool has_open_peers = !(out.replica.peers_tls_required && out.replica.auth.verifies_peers);
   // Auth may have come from etcd's data, or from a time when all members were on loopback.
-  out.auth.warns_of_open_peers = has_open_peers && config.compatibility == "etcd" &&
-                                 !out.auth.trusts_loopback && !out.auth.required;
-  if (out.auth.required && has_open_peers) {
+  out.replica.auth.warns_of_open_peers = has_open_peers && config.compatibility == "etcd" &&
+                                         !out.replica.auth.trusts_loopback &&
+                                         !out.replica.auth.required;
+  if (out.replica.auth.required && has_open_peers) {
     KVS_LOG(kWarn, "config",
             "anyone who can reach {} can bypass auth: set tls.peers to \"required\"",
             config.bind_address);
   }
 
   const UsePlugin use{loader, services};
-  if (Status s = use(config.log, &Loader::log, "/log/options", &out.log); !s.ok()) return s;
-  if (Status s = use(config.state, &Loader::state, "/state/options", &out.state); !s.ok()) return s;
+  if (Status s = use(config.log, &Loader::log, "/log/options", &out.replica.log); !s.ok()) return s;
+  if (Status s = use(config.state, &Loader::state, "/state/options", &out.replica.state); !s.ok())
+    return s;
   Status s = use(config.transport, &Loader::transport, "/transport/options", &out.transport);
   if (!s.ok()) return s;
   require_tls_support(config.tls, KVS_TLS_PEERS, &out.transport);

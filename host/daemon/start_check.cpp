@@ -2,10 +2,10 @@
 
 #include <filesystem>
 
-#include "kv/types.hpp"
-#include "runtime/conversion/conversion.hpp"
 #include "data_dir/damage_mark.hpp"
 #include "data_dir/identity_file.hpp"
+#include "kv/types.hpp"
+#include "runtime/conversion/conversion.hpp"
 #include "runtime/disk/keyring_file.hpp"
 #include "runtime/disk/startup_checks.hpp"
 #include "runtime/stores/restore_file.hpp"
@@ -14,23 +14,23 @@ namespace kvstore::host {
 
 Status check_data_dir(const node::runtime::ProcessOptions& options) {
   using namespace node::runtime;
-  const std::string& dir = options.data_dir;
+  const std::string& dir = options.replica.data_dir;
   if (std::error_code ignored; std::filesystem::is_regular_file(dir, ignored))
     return invalid(dir + " is not a directory: correct data_dir");
   const Result<std::optional<IdentityFile>> found = read_identity(dir);
   if (!found) return found.status();
   if (!*found) return check_restore_keys(options);
   const IdentityFile& known = **found;
-  const Result<bool> salvages = is_salvage_requested(dir);
-  if (!salvages) return salvages.status();
-  const bool repairs = options.repairs && is_repair_requested(dir);
-  if (Status s = repairs ? Status() : check_not_damaged(dir, *salvages); !s.ok()) return s;
+  const Result<DamageMark> mark = read_damage_mark(dir);
+  if (!mark) return mark.status();
+  const bool repairs = options.replica.node.repairs && mark->successor;
+  if (Status s = repairs ? Status() : check_not_damaged(dir); !s.ok()) return s;
   if (Status s = KeyringFile().open(dir, &known, options.master_keys); !s.ok()) return s;
   return check_identity(with_old_plugins(options), options.name, known);
 }
 
 std::vector<std::string> upgrade_steps(const std::string& data_dir) {
-  const auto found = node::runtime::read_identity(data_dir);
+  const auto found = read_identity(data_dir);
   if (!found || !*found || (*found)->feature_level >= kv::kRevocationLevel) return {};
   std::vector<std::string> steps;
   if ((*found)->sealed) {

@@ -31,8 +31,8 @@ std::string EngineChange::describe(const Config& config) const {
 
 std::vector<EngineChange> choose_storage(Config* config, Loader* loader) {
   // Ignore errors here.  The server reports an unreadable directory or a plugin mismatch.
-  const auto found = node::runtime::read_identity(config->data_dir);
-  const auto known = (found ? *found : std::nullopt).value_or(node::runtime::IdentityFile());
+  const auto found = read_identity(config->data_dir);
+  const auto known = (found ? *found : std::nullopt).value_or(IdentityFile());
   std::vector<EngineChange> changes;
   for (const auto& [role, plugin, old_id, otherwise] :
        {std::tuple{"log", &config->log.plugin, known.log_plugin, "log-file"},

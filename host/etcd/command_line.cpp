@@ -8,10 +8,10 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include "data_dir/identity_file.hpp"
 #include "host/etcd/flag_table.hpp"
 #include "host/etcd/go_syntax.hpp"
 #include "host/etcd/network.hpp"
-#include "data_dir/identity_file.hpp"
 
 namespace kvstore::host::etcd {
 namespace {
@@ -209,7 +209,7 @@ void translate(const Environment& environment, Translation* t) {
   translate_web_access(&options, t);
   translate_logging(t);
 
-  const auto identity = node::runtime::read_identity(data_dir);  // the server reports its errors
+  const auto identity = read_identity(data_dir);  // the server reports its errors
   const auto file = identity ? *identity : std::nullopt;
   std::optional<std::string> stored_name;
   if (!identity) stored_name = name;

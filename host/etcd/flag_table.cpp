@@ -81,6 +81,7 @@ constexpr FlagGroup kFlagGroups[] = {
     {kForwarded, "plugin-dir", "Plugin directory"},
     {kForwarded, "hold-feature-level?", "Do not raise the cluster's feature level automatically"},
     {kForwarded, "salvage", "Write the data of this stopped member to a snapshot file, then exit"},
+    {kForwarded, "salvage-in-place?", "With --salvage: make no copy of the data directory first"},
     {kForwarded, "check-config?", "Check configuration and plugins, then exit"},
     {kForwarded, "print-config?", "Print the effective configuration, then exit"},
 
@@ -105,7 +106,7 @@ constexpr FlagGroup kFlagGroups[] = {
     {kIgnored,
      "initial-corrupt-check?=false corrupt-check-time=0s compact-hash-check-enabled?=false "
      "compact-hash-check-time",
-     "set integrity.mode to verify and compare the members in the background"},
+     "kvstore verifies, compares and repairs its members by default"},
     {kIgnored, "feature-gates", "kvstore has no feature gates"},
     {kIgnored, "max-learners", "only the total of 64 members is limited"},
     {kIgnored, "bcrypt-cost", "the cost is 5 more than auth.hash_cost"},

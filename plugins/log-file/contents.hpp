@@ -30,7 +30,8 @@ struct RecordHeader {
 };
 static_assert(sizeof(RecordHeader) == 32);
 
-// The location of an entry's record.  Segment 0 means that the segment has been removed.
+// The location of an entry's record.  Segment 0 means that the record is gone or damaged.  Term 0
+// means that its term is unknown too.
 struct Place {
   uint64_t term;
   uint32_t segment;
@@ -50,6 +51,14 @@ struct Contents {
   const Place& place(uint64_t index) const { return places[index - base.index - 1]; }
   // Returns false, and changes nothing, if the record is inconsistent with the log.
   bool apply(const RecordHeader& record, std::string_view data, uint32_t segment, uint32_t offset);
+  // Forgets where the entries are, and makes `end` the last one.
+  void make_unreadable(const kvs_log_id& end);
+
+  // After a damaged frame, any record may have been missed.  Later records show the state again.
+  bool lacks_hard = false, lacks_end = false;
+
+ private:
+  bool apply_after_gap(const RecordHeader& record);
 };
 
 }  // namespace kvstore::log_file

@@ -64,11 +64,29 @@ bool continues(const SegmentHeader& header, const Contents& contents) {
          std::memcmp(&header.last, &last, sizeof last) == 0;
 }
 
+// Takes from the header of a segment what the records before it do not tell.
+void resume_at(const SegmentHeader& header, Contents* contents) {
+  contents->hard = header.hard;
+  if (contents->lacks_end) {
+    contents->base = header.base;
+    contents->make_unreadable(header.last);
+  } else if (header.base.index > contents->base.index) {
+    contents->apply({RecordKind::kBase, 0, 0, 0, 0, 0, header.base.term, header.base.index}, {}, 0,
+                    0);
+  }
+  contents->lacks_hard = contents->lacks_end = false;
+}
+
+sdk::Error unreadable(const std::string& path, uint64_t index) {
+  return {KVS_E_CORRUPT, path + ": entry " + std::to_string(index) + " is missing or damaged"};
+}
+
 }  // namespace
 
 Log::Log(const sdk::StorageOptions& options)
     : path_(options.dir + kSegments),
       segment_bytes_(parse_options(options.config_json).segment_bytes),
+      salvages_(options.salvages),
       latch_(options.latch) {
   if (options.create) {
     sdk::create_dirs(path_);
@@ -83,57 +101,73 @@ Log::Log(const sdk::StorageOptions& options)
 Log::~Log() {
   // Record the end of the log.  Otherwise recovery could mistake damage to the last frame for an
   // interrupted write.
-  if (segments_.empty()) return;
+  if (segments_.empty() || salvages_) return;
   latch_.write(nullptr, [&] {
     flush();
     active().close(tail_end(), false);
   });
 }
 
-void Log::recover() {
-  const std::vector<uint32_t> numbers = list_segments(path_);
-  if (numbers.empty()) throw sdk::Error(KVS_E_CORRUPT, path_ + " contains no segments");
-  // Segments before a gap in the numbers were deleted, but their deletion did not survive a crash.
-  size_t first = numbers.size() - 1;
-  while (first > 0 && numbers[first - 1] + 1 == numbers[first]) --first;
-  for (size_t i = first; i < numbers.size(); ++i) {
-    segments_.push_back(std::make_shared<Segment>(path_, numbers[i]));
+// Opens the newest segments that follow each other, and returns the numbers of the older ones.
+// Those were deleted, but their deletion did not survive a crash, unless a segment is damaged.
+std::vector<uint32_t> Log::open_segments() {
+  std::vector<uint32_t> numbers = list_segments(path_);
+  for (; !numbers.empty(); numbers.pop_back()) {
+    if (!segments_.empty() && numbers.back() + 1 != segments_.front()->header().number) break;
+    try {
+      segments_.push_front(std::make_shared<Segment>(path_, numbers.back()));
+    } catch (const sdk::Error& error) {
+      if (error.code() != KVS_E_CORRUPT || (segments_.empty() && !salvages_)) throw;
+      if (!segments_.empty()) break;
+    }
   }
-  if (active().header().is_continued != 0) {
+  if (segments_.empty()) throw sdk::Error(KVS_E_CORRUPT, path_ + " contains no segments");
+  if (active().header().is_continued != 0 && !salvages_) {
     throw sdk::Error(KVS_E_CORRUPT,
-                     path_ + "/" + Segment::name(numbers.back() + 1) + " is missing");
+                     path_ + "/" + Segment::name(active().header().number + 1) + " is missing");
   }
   if (segments_.size() > 1 && segments_[segments_.size() - 2]->header().is_continued == 0) {
     // The last segment was created, but its predecessor was not closed, so it has no frames.
     fs::remove(active().file().path());
     segments_.pop_back();
   }
-  log_id_ = active().header().log_id;
+  return numbers;
+}
 
-  const SegmentHeader& start = segments_.front()->header();
-  contents_.hard = start.hard;
-  contents_.base = start.base;
-  contents_.places.resize(start.last.index - start.base.index, Place{start.base.term, 0, 0, 0});
-  if (!contents_.places.empty()) contents_.places.back().term = start.last.term;
+// Returns the end of the frames in the active segment.
+uint64_t Log::replay(std::string* damage) {
   uint64_t end = 0;
+  contents_.lacks_end = true;
   for (const auto& segment : segments_) {
+    if (contents_.lacks_end || !damage->empty()) resume_at(segment->header(), &contents_);
     if (segment->header().log_id != log_id_ || !continues(segment->header(), contents_)) {
       throw sdk::Error(KVS_E_CORRUPT,
                        segment->file().path() + " does not continue the previous segment");
     }
-    end = segment->replay(&contents_);
+    end = segment->replay(&contents_, /*stops=*/salvages_, damage);
+    if (salvages_ && !damage->empty()) break;
   }
-  if (!contents_.places.empty() && contents_.places.front().segment == 0) {
-    throw sdk::Error(KVS_E_CORRUPT, path_ + ": the entries after " +
-                                        std::to_string(contents_.base.index) + " are missing");
-  }
+  return end;
+}
+
+// Damage that intact records have outdated makes only the entries before it unreadable.  The host
+// drops those if it has applied them.
+void Log::recover() {
+  const std::vector<uint32_t> older = open_segments();
+  log_id_ = active().header().log_id;
+  std::string damage;
+  const uint64_t end = replay(&damage);
+  if (salvages_) return;
+  if (contents_.lacks_hard || contents_.lacks_end) throw sdk::Error(KVS_E_CORRUPT, damage);
   synced_ = SyncedMark(path_);
   if (!synced_.is_reached(log_id_, active().header().number, end)) {
     throw sdk::Error(KVS_E_CORRUPT, active().file().path() + ": damaged at byte " +
                                         std::to_string(end) + ", but it was synced up to byte " +
                                         std::to_string(synced_.end()));
   }
-  for (size_t i = 0; i < first; ++i) fs::remove(path_ + "/" + Segment::name(numbers[i]));
+  if (contents_.places.empty() || contents_.places.front().segment != 0) {
+    for (const uint32_t number : older) fs::remove(path_ + "/" + Segment::name(number));
+  }
   sdk::sync_dir(path_);
   if (segments_.size() > 1) {
     // The write that closed the previous segment may have failed, and be only in a cache.  Without
@@ -288,7 +322,8 @@ void Log::remove_dead_segments() {
   std::vector<std::shared_ptr<Segment>> removed;
   while (segments_.front()->header().number < first_live) {
     const std::string path = segments_.front()->file().path();
-    if (::unlink(path.c_str()) != 0) throw sdk::system_error("remove", path, errno);
+    if (::unlink(path.c_str()) != 0 && errno != ENOENT)
+      throw sdk::system_error("remove", path, errno);
     std::lock_guard lock(mutex_);
     removed.push_back(std::move(segments_.front()));
     segments_.pop_front();
@@ -321,6 +356,8 @@ kvs_status Log::term(uint64_t index, uint64_t* term) const {
   if (index < contents_.base.index) return KVS_E_COMPACTED;
   if (index > contents_.last().index) return KVS_E_END;
   *term = contents_.term(index);
+  if (*term == 0 && index != contents_.base.index && contents_.place(index).segment == 0)
+    throw unreadable(path_, index);
   return KVS_OK;
 }
 
@@ -339,6 +376,7 @@ kvs_status Log::read(uint64_t first, sdk::EntrySink& out) const {
     uint64_t data_bytes = 0;
     for (uint64_t i = first; i <= last; ++i) {
       const Place& place = contents_.place(i);
+      if (place.segment == 0) throw unreadable(path_, i);
       if (!out.fits(places.size(), data_bytes, place.data_bytes)) break;
       data_bytes += place.data_bytes;
       places.push_back(place);
@@ -382,6 +420,17 @@ kvs_status Log::read(uint64_t first, sdk::EntrySink& out) const {
     if (!out.add(entry)) break;
   }
   return KVS_OK;
+}
+
+void Log::check_files() const {
+  const auto active_path = [this] {
+    std::lock_guard lock(mutex_);
+    return segments_.back()->file().path();
+  };
+  const std::string path = active_path();
+  // The writer may have begun another segment, and removed this one.
+  if (std::error_code ignored; !fs::exists(path, ignored) && path == active_path())
+    sdk::require_file(path);
 }
 
 std::string Log::stats() const {

@@ -37,9 +37,12 @@ class Log {
   kvs_status read(uint64_t first, sdk::EntrySink& out) const;
   kvs_status term(uint64_t index, uint64_t* term) const;
   std::string stats() const;
+  void check_files() const;
 
  private:
   void recover();
+  std::vector<uint32_t> open_segments();
+  uint64_t replay(std::string* damage);
   uint64_t tail_end() const { return tail_begin_ + tail_.size(); }
   Segment& active() { return *segments_.back(); }
   void make_room(uint64_t records_bytes);
@@ -52,6 +55,7 @@ class Log {
 
   const std::string path_;
   const uint64_t segment_bytes_;
+  const bool salvages_;
   sdk::FailureLatch& latch_;
   sdk::GarbageShare garbage_share_;
   uint64_t log_id_ = 0;

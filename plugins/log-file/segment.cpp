@@ -89,7 +89,7 @@ void Segment::close(uint64_t end, bool is_continued) {
   write_header();
 }
 
-uint64_t Segment::replay(Contents* contents) {
+uint64_t Segment::replay(Contents* contents, bool stops, std::string* damage) {
   const bool was_closed = header_.end != 0;
   const uint64_t limit = was_closed ? header_.end : file_.size();
   Window window(file_);
@@ -103,8 +103,14 @@ uint64_t Segment::replay(Contents* contents) {
     if (!is_frame || frame.records_crc32c != crc32c(records, frame.records_bytes)) {
       const bool is_cut = is_frame ? is_torn(at, records, frame.records_bytes)
                                    : is_zero(reinterpret_cast<const char*>(&frame), sizeof frame);
-      if (!was_closed && is_cut && !has_frame_after(at)) break;
-      throw sdk::Error(KVS_E_CORRUPT, file_.path() + ": damaged at byte " + std::to_string(at));
+      const uint64_t next = next_frame_after(at);
+      if (!was_closed && is_cut && next == 0) break;
+      if (damage->empty()) *damage = file_.path() + ": damaged at byte " + std::to_string(at);
+      if (stops) break;
+      contents->lacks_hard = contents->lacks_end = true;
+      if (next == 0) break;
+      at = next;
+      continue;
     }
     apply_frame(at, {records, frame.records_bytes}, contents);
     last_frame_ = at;
@@ -118,14 +124,14 @@ bool Segment::is_frame_header(const FrameHeader& frame, uint64_t at) const {
          frame.crc32c == header_checksum(frame);
 }
 
-bool Segment::has_frame_after(uint64_t at) const {
+uint64_t Segment::next_frame_after(uint64_t at) const {
   Window window(file_);
   for (at += kFrameUnit; at + kFrameUnit <= file_.size(); at += kFrameUnit) {
     FrameHeader frame{};
     std::memcpy(&frame, window.get(at, sizeof frame, kReadAheadBytes), sizeof frame);
-    if (is_frame_header(frame, at)) return true;
+    if (is_frame_header(frame, at)) return at;
   }
-  return false;
+  return 0;
 }
 
 BlockBuffer Segment::reopen(uint64_t end) {

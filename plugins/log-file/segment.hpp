@@ -79,13 +79,15 @@ class Segment {
   BlockBuffer reopen(uint64_t end);
 
   // Applies every record to `contents`, and returns the end offset of the frames.  Ignores a
-  // partially written last frame.  Throws CORRUPT for any other damage.
-  uint64_t replay(Contents* contents);
+  // partially written last frame.  Describes the first other damage in `damage`, if that is empty,
+  // and goes on with the next intact frame unless `stops`.
+  uint64_t replay(Contents* contents, bool stops, std::string* damage);
 
  private:
   void write_header();
   bool is_frame_header(const FrameHeader& frame, uint64_t at) const;
-  bool has_frame_after(uint64_t at) const;
+  // Returns 0 if there is none.
+  uint64_t next_frame_after(uint64_t at) const;
   void apply_frame(uint64_t at, std::string_view records, Contents* contents) const;
 
   BlockFile file_;

@@ -8,6 +8,8 @@
 
 #include <kvstore/sdk/guard.hpp>
 
+#include "salvage.hpp"
+
 namespace kvstore::storage_leveldb {
 namespace {
 
@@ -73,9 +75,10 @@ Database::Database(const kvs_host* host, const std::string& dir, const Options& 
     filter_.reset(leveldb::NewBloomFilterPolicy(static_cast<int>(options.bloom_bits)));
     o.filter_policy = filter_.get();
   }
-  check(SafeEnv::prepare_files(dir));
+  if (!options.salvages) check(SafeEnv::prepare_files(dir));
   leveldb::DB* db = nullptr;
-  leveldb::Status status = leveldb::DB::Open(o, dir, &db);
+  leveldb::Status status =
+      options.salvages ? open_damaged(o, dir, &db) : leveldb::DB::Open(o, dir, &db);
   db_.reset(db);
   check(status);
   space_ = std::make_unique<SpaceBudget>(db, cache_.get(), dir, options);

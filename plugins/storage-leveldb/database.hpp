@@ -83,6 +83,7 @@ class Database {
   // See Scrubber.
   bool scrub_step() { return scrubber_.step(*db_, dir_); }
   // See SafeEnv.
+  void check_files() { env_.check_current_files(); }
   void wait_for_space(bool on) { env_.wait_for_space(on); }
   const std::atomic<bool>* waits_for_space() const { return env_.waits_for_space(); }
   const std::string& dir() const { return dir_; }

@@ -259,6 +259,8 @@ Status SafeEnv::NewWritableFile(const std::string& name, leveldb::WritableFile**
     leveldb::WritableFile* file = nullptr;
     Status status = open_writer(name, &waits_, &file);
     if (status.ok()) *result = new ManifestFile(file, name, &waits_);
+    std::lock_guard lock(mutex_);
+    current_manifest_ = name;
     return status;
   }
   if (!is_wal(name)) return open_writer(name, &waits_, result);
@@ -300,6 +302,16 @@ Status SafeEnv::prepare_files(const std::string& dir) {
   });
 }
 
+bool SafeEnv::has_whole_manifest(const std::string& dir) {
+  const auto check = [&] {
+    const std::string current = sdk::read_file(dir + "/CURRENT").value_or("");
+    if (!is_manifest(current) || !current.ends_with('\n')) throw sdk::Error(KVS_E_CORRUPT, current);
+    sdk::require_file(dir + "/" + current.substr(0, current.size() - 1));
+    prepare_manifest(dir);
+  };
+  return guarded_status(check).ok();
+}
+
 void SafeEnv::check_synced_files(const std::string& dir) {
   // LevelDB begins a new MANIFEST only when it opens a database.
   const std::optional<SyncedFile> manifest = read_record(dir, kTablesRecord);
@@ -317,6 +329,14 @@ void SafeEnv::check_synced_files(const std::string& dir) {
     // A read that overlaps an update can mix the digits of two sizes.
     check_prefix(path, std::min(before->bytes, after->bytes).value_or(0));
   }
+}
+
+// A file is removed only after its successor was created, which takes the mutex.
+void SafeEnv::check_current_files() {
+  std::lock_guard lock(mutex_);
+  for (const std::string& path :
+       {current_wal_, current_manifest_, parent_of(current_wal_) + "/CURRENT"})
+    sdk::require_file(path);
 }
 
 Status SafeEnv::RenameFile(const std::string& from, const std::string& to) {

@@ -58,6 +58,10 @@ class SafeEnv : public leveldb::EnvWrapper {
   static leveldb::Status prepare_files(const std::string& dir);
   // Throws CORRUPT if the synced part of these files is damaged.  The database may be in use.
   static void check_synced_files(const std::string& dir);
+  // Throws CORRUPT if the current one of these files has lost its name.
+  void check_current_files();
+  // Returns true if CURRENT names a MANIFEST that has all its synced records.
+  static bool has_whole_manifest(const std::string& dir);
 
   // Sets whether writes block while the disk is full (the default).  Turn this off to close the
   // database, and during a restore, because the live database may need the space.
@@ -82,7 +86,7 @@ class SafeEnv : public leveldb::EnvWrapper {
   std::mutex mutex_;
   std::condition_variable ready_;
   std::condition_variable idle_;
-  std::string current_wal_;
+  std::string current_wal_, current_manifest_;
   std::deque<std::pair<void (*)(void*), void*>> tasks_;  // including the running one
   bool stopping_ = false;
   std::thread background_;

@@ -68,8 +68,9 @@ ChangeBuffer::Value Layers::get_stored(uint32_t table, std::string_view key,
   return *scratch;
 }
 
-MergingIterator::MergingIterator(const Layers& layers, const sdk::Range& range)
-    : table_(range.table),
+MergingIterator::MergingIterator(const Layers& layers, const sdk::Range& range, bool skips_damage)
+    : skips_damage_(skips_damage),
+      table_(range.table),
       reverse_(range.reverse),
       lower_(range.lower),
       upper_(range.upper.value_or("")),
@@ -108,10 +109,11 @@ void MergingIterator::seek_all(KeyRange keys) {
 // Moves to the first stored key at or after `boundary`, or in reverse to the last one before it.
 void MergingIterator::seek_database(std::string_view boundary) {
   stored_->Seek(to_leveldb(boundary));
-  if (!stored_->status().ok()) return stored_key_.reset();
+  const bool is_exact = stored_->status().ok();
+  if (!is_exact && !skips_damage_) return stored_key_.reset();
   if (reverse_) stored_->Valid() ? stored_->Prev() : stored_->SeekToLast();
   read_stored_key();
-  if (reverse_) return;
+  if (reverse_ || !is_exact) return;
   const auto table = static_cast<char>(table_);
   // The empty iterator says nothing about the keys below lower_.
   if (boundary[0] == table && (!stored_->Valid() || stored_->key()[0] != table))

@@ -45,7 +45,8 @@ struct Layers {
 class MergingIterator {
  public:
   // Starts at the first pair within the bounds of `options`.
-  MergingIterator(const Layers& layers, const sdk::Range& range);
+  // With `skips_damage`, it omits unreadable blocks, and may then show older versions.
+  MergingIterator(const Layers& layers, const sdk::Range& range, bool skips_damage = false);
 
   // Moves to the first pair at or after `key` (in reverse: at or before it) within the bounds.
   void seek(std::string_view key);
@@ -56,7 +57,9 @@ class MergingIterator {
   std::string_view value() const;
   // Throws if a read has failed.  The pairs since the last call must not be used then:
   // they may be older versions, see has_pair().  A check for each pair would slow scans by a fifth.
-  void check_status() const { check(stored_->status()); }
+  void check_status() const {
+    if (!skips_damage_) check(stored_->status());
+  }
 
  private:
   // Layers are numbered from the newest to the oldest.
@@ -73,6 +76,7 @@ class MergingIterator {
   void skip_key();
   void skip_deleted();
 
+  const bool skips_damage_;
   const uint32_t table_;
   const bool reverse_;
   const std::string lower_;

@@ -35,6 +35,7 @@ class Log {
   kvs_status term(uint64_t index, uint64_t* term);
   std::string stats();
   bool scrub_step() { return db_->scrub_step(); }
+  void check_files() const { db_->check_files(); }
   uint64_t disk_bytes_needed() const noexcept { return db_->space().needed_bytes(0); }
 
  private:

@@ -21,6 +21,7 @@ struct Options {
   uint64_t open_files_max;
   uint64_t bloom_bits;
   bool compression;
+  bool salvages = false;  // see KVS_STORAGE_SALVAGE
 };
 
 // Throws sdk::Error(INVALID) that names the offending option as a JSON pointer.

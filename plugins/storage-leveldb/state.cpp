@@ -33,16 +33,23 @@ void warn_of_many_files(const kvs_host* host, uint64_t files, uint64_t open_file
                           ": raise it and the open file limit, or the node may run out and stop");
 }
 
+Options state_options(const sdk::StorageOptions& given) {
+  Options options = parse_options(given.config_json, Role::kState, given.cache_percent);
+  options.salvages = given.salvages;
+  return options;
+}
+
 }  // namespace
 
 State::State(const sdk::StorageOptions& options)
     : host_(options.host),
-      options_(parse_options(options.config_json, Role::kState, options.cache_percent)),
+      options_(state_options(options)),
       generations_(options.dir, "leveldb"),
       latch_(options.latch),
       write_back_(options_.write_buffer_bytes / 2, options_.block_cache_bytes / 2, &options.latch) {
   const bool create = options.create;
-  const uint64_t number = generations_.current();
+  const uint64_t number =
+      options.salvages ? generations_.current_or_only() : generations_.current();
   if (number == 0 && !create) throw corrupt("CURRENT is missing in " + options.dir);
   generations_.remove_others(number);
   sdk::GenerationDir dir = create ? generations_.create() : generations_.open(number);
@@ -62,9 +69,9 @@ State::State(const sdk::StorageOptions& options)
   std::string key, list;
   db.get(table_key(kOwnTable, kValueListKey, &key), nullptr, &list);
   warn_of_many_files(host_, ValueWriter::count_files(list), options_.open_files_max);
-  current_->values().open(list);
+  current_->values().open(list, options.salvages);
   attach(current_, applied, std::move(meta));
-  collector_.emplace(&write_back_, &options.latch);
+  if (!options.salvages) collector_.emplace(&write_back_, &options.latch);
 }
 
 void State::attach(std::shared_ptr<Generation> generation, const kvs_log_id& applied,
@@ -79,6 +86,18 @@ void State::write(const sdk::Batch& batch) {
   collector_->make_room(batch);
   write_back_.write(batch);
   if (batch.sync) write_back_.sync();
+}
+
+void State::check_files() const {
+  generations_.check_files();
+  const Layers layers = write_back_.current();
+  layers.db->check_files();
+  const ValueList& values = *layers.values;
+  if (values.active == 0) return;
+  // The collector may have begun another file, and removed this one.
+  const std::string& path = values.files.at(values.active)->path();
+  if (::access(path.c_str(), F_OK) != 0 && write_back_.current().values == layers.values)
+    sdk::require_file(path);
 }
 
 std::string State::stats() {
@@ -99,7 +118,7 @@ std::string State::stats() {
                         {"table_bytes", bytes},
                         {"value_files", layers.values->files.size()},
                         {"value_file_bytes", layers.values->bytes()},
-                        {"moved_value_bytes", collector_->moved_bytes()},
+                        {"moved_value_bytes", collector_ ? collector_->moved_bytes() : 0},
                         {"memory_bytes", db.property("leveldb.approximate-memory-usage")},
                         {"failed", latch_.is_set()}}
       .dump();

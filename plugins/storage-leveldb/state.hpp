@@ -58,6 +58,7 @@ class State {
   bool is_upgraded() const { return write_back_.is_upgraded(); }
   std::string stats();
   bool scrub_step() { return write_back_.current().db->scrub_step(); }
+  void check_files() const;
   uint64_t disk_bytes_needed() const noexcept { return write_back_.disk_bytes_needed(); }
 
   Layers view() const { return write_back_.view(); }
@@ -85,20 +86,24 @@ class State {
 // A point-in-time view of the state.  Not thread-safe.
 class View {
  public:
-  explicit View(State& state) : layers_(state.view()) {}
+  explicit View(State& state) : layers_(state.view()), salvages_(state.options().salvages) {}
 
   sdk::Applied applied() const { return {layers_.applied, *layers_.meta}; }
   kvs_status get(uint32_t table, std::string_view key, sdk::ValueSink out);
   const Layers& layers() const { return layers_; }
+  bool salvages() const { return salvages_; }
 
  private:
   const Layers layers_;
+  const bool salvages_;
 };
 
 // An iterator over a view.  Not thread-safe.
 class Iter {
  public:
-  Iter(View& view, const sdk::Range& range) : layers_(view.layers()), it_(view.layers(), range) {}
+  Iter(View& view, const sdk::Range& range)
+      : layers_(view.layers()),
+        it_(view.layers(), range, /*skips_damage=*/view.salvages() && range.keys_only) {}
 
   void fill(sdk::PairSink& out);
   void fill_heads(sdk::PairSink& out);

@@ -273,7 +273,7 @@ uint64_t ValueWriter::count_files(std::string_view record) {
   return (record.size() - std::min(record.size(), kMarkerBytes)) / kListEntryBytes;
 }
 
-void ValueWriter::open(std::string_view record) {
+void ValueWriter::open(std::string_view record, bool salvages) {
   if (!record.empty() && record.size() % kListEntryBytes != kMarkerBytes)
     throw damaged("the list of value files is damaged");
   ValueList list;
@@ -281,6 +281,10 @@ void ValueWriter::open(std::string_view record) {
   for (size_t at = kMarkerBytes; at < record.size(); at += kListEntryBytes) {
     newest_ = get_be<uint64_t>(&record[at]);
     active_bytes_ = get_be<uint64_t>(&record[at + 8]);
+    if (salvages) {
+      sdk::Fd::open(path_of(newest_), O_WRONLY | O_CREAT);
+      std::filesystem::resize_file(path_of(newest_), active_bytes_);
+    }
     list.files[newest_] = std::make_shared<ValueFile>(path_of(newest_), waits_, active_bytes_);
   }
   for (const auto& [number, file] : list.files) file->drop_tail();

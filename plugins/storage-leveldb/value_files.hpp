@@ -112,7 +112,8 @@ class ValueWriter {
   ValueWriter(std::string dir, const Options& options, const std::atomic<bool>* waits);
   // Opens the files that the record lists, and removes what a crash left beside them.  An empty
   // record lists none.
-  void open(std::string_view record);
+  // With `salvages`, what is missing of a file becomes zeros, which fail the checksums.
+  void open(std::string_view record, bool salvages);
   static uint64_t count_files(std::string_view record);
 
   // Changes only when a file is created, closed or dropped.

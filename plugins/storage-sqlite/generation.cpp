@@ -86,7 +86,8 @@ void upgrade_schema(Connection& connection) {
 }
 
 std::string scan_sql(const ScanShape& shape) {
-  std::string sql = "SELECT key," + kValueAndSum + " FROM kv WHERE space=?1 AND key>=?2";
+  std::string sql = "SELECT key," + (shape.is_unchecked ? "NULL" : kValueAndSum) +
+                    " FROM kv WHERE space=?1 AND key>=?2";
   if (shape.bounded) sql += " AND key<?3";
   return sql + (shape.reverse ? " ORDER BY key DESC" : " ORDER BY key");
 }

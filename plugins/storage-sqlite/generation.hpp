@@ -27,8 +27,11 @@ sdk::Error corrupt_state(const std::string& what);
 // The direction and bounds of a scan.  Each shape has its own SQL statement.
 struct ScanShape {
   bool reverse = false;
-  bool bounded = false;  // has an upper bound
-  size_t number() const { return (reverse ? 1u : 0u) | (bounded ? 2u : 0u); }
+  bool bounded = false;       // has an upper bound
+  bool is_unchecked = false;  // selects only the keys, so it cannot verify the checksums
+  size_t number() const {
+    return (reverse ? 1u : 0u) | (bounded ? 2u : 0u) | (is_unchecked ? 4u : 0u);
+  }
 };
 
 // The connection and prepared statements of one view.
@@ -49,7 +52,7 @@ class StateReader {
  private:
   Connection connection_;
   Statement begin_, end_, select_mark_, select_meta_, select_value_;
-  std::array<std::vector<Statement>, 4> scans_;
+  std::array<std::vector<Statement>, 8> scans_;
 };
 
 using StateReaderPool = ReaderPool<StateReader>;
@@ -69,6 +72,7 @@ class Generation {
   kvs_status get_many(uint32_t table, std::span<const kvs_slice> keys, sdk::FoundSink out);
   sdk::Applied mark();
   bool scrub_step() { return scrubber_.step(path_); }
+  void check_files() const { Scrubber::check_files(path_); }
 
   StateReaderPool& readers() { return *readers_; }
   sdk::GenerationDir& dir() { return dir_; }

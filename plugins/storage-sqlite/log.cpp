@@ -315,6 +315,10 @@ bool Log::scrub_step() {
   return scrubber_.step(db_dir_ + kLogFile);
 }
 
+void Log::check_files() const {
+  Scrubber::check_files(db_dir_ + kLogFile);
+}
+
 std::string Log::stats() {
   const sdk::LogState s = state();
   return nlohmann::json{{"engine", "sqlite"},

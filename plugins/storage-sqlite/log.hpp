@@ -44,6 +44,7 @@ class Log {
   kvs_status term(uint64_t index, uint64_t* term);
   std::string stats();
   bool scrub_step();
+  void check_files() const;
 
  private:
   void open_database(bool create);

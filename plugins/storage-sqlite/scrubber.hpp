@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <filesystem>
 #include <string>
 
 #include <kvstore/sdk/file.hpp>
@@ -16,13 +15,15 @@ namespace kvstore::storage_sqlite {
 // The write-ahead file has no locks.
 class Scrubber {
  public:
+  // SQLite would go on using a deleted file until the next start.
+  static void check_files(const std::string& path) {
+    for (const std::string& file : {path, path + "-wal"}) sdk::require_file(file);
+  }
+
   // Returns false at the end of a cycle.
   bool step(const std::string& path) {
     const std::string wal = path + "-wal";
-    // SQLite would go on using a deleted file until the next start.
-    for (const std::string& file : {path, wal}) {
-      if (!std::filesystem::exists(file)) throw sdk::Error(KVS_E_CORRUPT, file + " is missing");
-    }
+    check_files(path);
     if (database_.get() < 0) database_ = sdk::Fd::open(path, O_RDONLY);
     if (database_end_ + wal_end_ == 0) {
       database_end_ = size_of_file(path);

@@ -13,10 +13,11 @@ using AtLimit = StateReaderPool::AtLimit;
 
 State::State(const sdk::StorageOptions& options)
     : options_(parse_options(options.config_json, Role::kState, options.cache_percent)),
+      salvages_(options.salvages),
       generations_(options.dir, "sqlite"),
       latch_(options.latch) {
   const bool create = options.create;
-  const uint64_t number = generations_.current();
+  const uint64_t number = salvages_ ? generations_.current_or_only() : generations_.current();
   if (number == 0 && !create) throw corrupt_state("CURRENT is missing in " + options.dir);
   generations_.remove_others(number);
   sdk::GenerationDir dir = create ? generations_.create() : generations_.open(number);
@@ -86,7 +87,8 @@ void State::commit(StagedGeneration& staged, sdk::GenerationDir dir, const sdk::
 // ---- views
 
 View::View(State& state)
-    : generation_(state.current()),
+    : salvages_(state.salvages()),
+      generation_(state.current()),
       lease_(generation_->readers().take(state.on_writer_thread() ? AtLimit::kExceed
                                                                   : AtLimit::kFail)),
       at_(lease_->begin()) {}
@@ -104,16 +106,33 @@ kvs_status View::get(uint32_t table, std::string_view key, sdk::ValueSink out) {
   Resetter resetter(select);
   select.bind(1, static_cast<uint64_t>(table));
   select.bind(2, key);
-  if (!select.step()) return KVS_E_NOT_FOUND;
+  if (!select.step()) {
+    check_neighbours(table, key);
+    return KVS_E_NOT_FOUND;
+  }
   const std::string_view value = select.bytes(0);
   if (select.number(1) != pair_sum(table, key, value)) throw corrupt_state("a pair is damaged");
   return out(value);
 }
 
+// A damaged key can mislead a search.  That then ends beside it, so its checksum shows the damage.
+void View::check_neighbours(uint32_t table, std::string_view key) {
+  for (const bool is_before : {false, true}) {
+    const ScanShape shape{is_before, is_before};
+    Statement scan = reader().acquire_scan(shape);
+    scan.bind(1, static_cast<uint64_t>(table));
+    scan.bind(2, is_before ? std::string_view("") : key);
+    if (is_before) scan.bind(3, key);
+    if (scan.step() && scan.number(2) != pair_sum(table, scan.bytes(0), scan.bytes(1)))
+      throw corrupt_state("a pair is damaged");
+    reader().release_scan(shape, std::move(scan));
+  }
+}
+
 Iter::Iter(View& view, const sdk::Range& range)
     : view_(view),
       range_(range),
-      shape_{range.reverse, range.upper.has_value()},
+      shape_{range.reverse, range.upper.has_value(), view.salvages() && range.keys_only},
       scan_(view.reader().acquire_scan(shape_)) {
   scan_.bind(1, static_cast<uint64_t>(range.table));
   scan_.bind(2, std::string_view(range.lower));
@@ -126,13 +145,20 @@ Iter::~Iter() {
 }
 
 void Iter::fill(sdk::PairSink& out) {
-  for (; has_row_; has_row_ = scan_.step()) {
+  if (failure_) std::rethrow_exception(failure_);
+  while (has_row_) {
     const std::string_view key = scan_.bytes(0);
     // One checksum covers both, so a scan of keys reads the values too.  The sink drops them.
     const std::string_view value = scan_.bytes(1);
     if (!out.add(key, value)) return;
-    if (scan_.number(2) != pair_sum(range_.table, key, value))
+    if (!shape_.is_unchecked && scan_.number(2) != pair_sum(range_.table, key, value))
       throw corrupt_state("a pair is damaged");
+    try {
+      has_row_ = scan_.step();
+    } catch (const sdk::Error&) {
+      failure_ = std::current_exception();  // the pairs before it are intact
+      return;
+    }
   }
 }
 

@@ -3,6 +3,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <exception>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -28,6 +29,11 @@ class State {
   kvs_status get_many(uint32_t table, std::span<const kvs_slice> keys, sdk::FoundSink out);
   std::string stats();
   bool scrub_step() { return current()->scrub_step(); }
+  void check_files() const {
+    generations_.check_files();
+    current()->check_files();
+  }
+  bool salvages() const { return salvages_; }
   uint64_t disk_bytes_needed() noexcept { return current()->checkpoint_growth(); }
 
   // Returns the current generation.
@@ -43,6 +49,7 @@ class State {
 
  private:
   const Options options_;
+  const bool salvages_;
   sdk::Generations generations_;
   const sdk::FailureLatch& latch_;
 
@@ -61,8 +68,12 @@ class View {
   sdk::Applied applied();
   kvs_status get(uint32_t table, std::string_view key, sdk::ValueSink out);
   StateReader& reader() { return *lease_; }
+  bool salvages() const { return salvages_; }
 
  private:
+  void check_neighbours(uint32_t table, std::string_view key);
+
+  const bool salvages_;
   // Order matters: the connection must return to its pool before the generation is destroyed.
   std::shared_ptr<Generation> generation_;
   StateReaderPool::Lease lease_;
@@ -83,6 +94,7 @@ class Iter {
   const ScanShape shape_;
   Statement scan_;
   bool has_row_ = false;
+  std::exception_ptr failure_;  // of the step after the pairs that were delivered
 };
 
 // Fills a new generation, which is removed unless it is committed.  Not thread-safe.

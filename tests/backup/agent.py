@@ -9,9 +9,8 @@ import zlib
 from pathlib import Path
 from typing import NamedTuple
 
-from harness import BUILD, TIMEOUT, equal, spawn, wait_for
+from harness import CLIENT, TIMEOUT, equal, spawn, wait_for
 
-CLIENT = BUILD / "bin/kvstore-client"
 # A loaded machine must not cause elections, unless a test wants them.
 CALM = {"raft.election_timeout_ms": 1000}
 
@@ -59,16 +58,6 @@ def new_key(path):
     path.touch(0o600)
     path.write_bytes(subprocess.check_output(["openssl", "rand", "-base64", "32"]))
     return path
-
-
-def with_small_disks(size, *folders):
-    """Returns a wrapper that runs a command with these folders as its own small file systems."""
-    unshare = ["unshare", "--map-root-user", "--mount"]
-    if subprocess.run([*unshare, "true"]).returncode != 0:
-        print("skipped: user namespaces are forbidden")
-        sys.exit(77)
-    mounts = "".join(f"mkdir -p {folder}; mount -t tmpfs -o size={size} x {folder}; " for folder in folders)
-    return [*unshare, "sh", "-ec", mounts + 'exec "$@"', "-"]
 
 
 class Agent:

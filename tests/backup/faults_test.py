@@ -14,7 +14,8 @@ import threading
 import time
 from pathlib import Path
 
-from agent import CALM, Agent, call, client, put, read_change_file, with_small_disks
+from agent import CALM, Agent, call, client, put, read_change_file
+from harness.disks import with_small_disks
 from checks import check_complete, recorded, status
 from harness import MIB, Cluster, equal
 from harness.relay import Relay

@@ -13,7 +13,8 @@ import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from agent import CALM, CLIENT, Agent, call, client, new_key, put, servers, with_small_disks
+from agent import CALM, CLIENT, Agent, call, client, new_key, put, servers
+from harness.disks import with_small_disks
 from harness import MIB, TIMEOUT, Cluster, equal, wait_for
 from restoring import LIGHT, digest, keys_at, put_many, restore, revision_of, running, same_keys
 

@@ -17,7 +17,7 @@ import etcd_flags
 from backup.agent import CLIENT, new_key
 from harness import TIMEOUT, Cluster, Node, spawn
 from harness.pki import Pki
-from keyspaces.spaces import REPAIRS
+from recovery.damage import VERIFIES_OFTEN
 from libraries.network import Peers
 
 NODES_MAX = 6
@@ -91,7 +91,7 @@ class Deployment(Cluster):
             if features.etcd:
                 node.command = functools.partial(etcd_flags.command, self, node)
             if features.repairs:
-                node.settings |= REPAIRS
+                node.settings |= VERIFIES_OFTEN
             if features.zones:
                 node.settings["zone"] = f"zone{features.zones[number % len(features.zones)]}"
             if features.encryption:

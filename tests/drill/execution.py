@@ -10,7 +10,7 @@ from applications import applications
 from backup.agent import Agent
 from credentials import issue_missing
 from deployment import Deployment, Stuck, stretched
-from keyspaces.spaces import request
+from harness.api import request
 from plans import STEPS, keyspace_names
 from promises import AFTER_EACH_STEP, check_restore, claims
 from recovery import repair, revive

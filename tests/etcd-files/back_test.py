@@ -9,7 +9,7 @@ import os
 import random
 from pathlib import Path
 
-from backup.agent import with_small_disks
+from harness.disks import with_small_disks
 from contents import (ALL, PASSWORDS, add_users, check_later_writes, check_users, churn, client, fill, log_in,
                       observe, save)
 from harness import MIB, Cluster, Etcd, Stream, basic, equal, fails

@@ -2,7 +2,7 @@
 import random
 import subprocess
 
-from harness import BUILD, MIB, TIMEOUT, Stream, equal, fails, prefix
+from harness import CLIENT, MIB, TIMEOUT, Stream, equal, fails, prefix
 
 ALL = {"key": b"\0", "range_end": b"\0"}
 LEASES = {7: 3600, 2**63 - 1: 9_000_000_000}
@@ -10,7 +10,7 @@ PASSWORDS = {"root": "secret", "alice": "pässword"}
 
 
 def client(*arguments, ok=True, wrapper=()):
-    done = subprocess.run([*wrapper, BUILD / "bin/kvstore-client", *arguments], capture_output=True,
+    done = subprocess.run([*wrapper, CLIENT, *arguments], capture_output=True,
                           text=True, timeout=4 * TIMEOUT, check=False)
     assert done.returncode >= 0 and (done.returncode == 0) == ok, done
     return done

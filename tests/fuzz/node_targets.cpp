@@ -3,8 +3,8 @@
 #include <fstream>
 #include <iterator>
 
-#include "node/membership.hpp"
 #include "data_dir/identity_file.hpp"
+#include "node/membership.hpp"
 #include "scratch_dir.hpp"
 #include "target.hpp"
 
@@ -48,15 +48,15 @@ void seed_membership(Seeds* out) {
 void run_identity(Bytes input) {
   static const ScratchDir dir;
   dir.write("node.json", input);
-  const auto identity = node::runtime::read_identity(dir.path());
+  const auto identity = read_identity(dir.path());
   if (!identity) return assert_says_why(identity.status());
   KVS_ASSERT(identity->has_value());
-  const node::runtime::IdentityFile& first = **identity;
+  const IdentityFile& first = **identity;
   KVS_ASSERT(static_cast<bool>(first.id) && !node::is_provisional(first.id));
-  KVS_ASSERT(node::runtime::write_identity(dir.path(), first).ok());
-  const auto again = node::runtime::read_identity(dir.path());
+  KVS_ASSERT(write_identity(dir.path(), first).ok());
+  const auto again = read_identity(dir.path());
   KVS_ASSERT(again.ok() && again->has_value());
-  const node::runtime::IdentityFile& second = **again;
+  const IdentityFile& second = **again;
   KVS_ASSERT(first.id == second.id && first.cluster == second.cluster);
   KVS_ASSERT(first.name == second.name && first.log_plugin == second.log_plugin);
   KVS_ASSERT(first.state_plugin == second.state_plugin);
@@ -64,14 +64,14 @@ void run_identity(Bytes input) {
 
 void seed_identity(Seeds* out) {
   const ScratchDir dir;
-  node::runtime::IdentityFile identity;
+  IdentityFile identity;
   identity.id = {0x1234};
   identity.name = "node1";
   identity.log_plugin = "kvstore.storage-leveldb";
   identity.state_plugin = "kvstore.storage-sqlite";
   for (const uint8_t fill : {uint8_t{0}, uint8_t{0x5a}}) {
     identity.cluster.fill(fill);
-    KVS_ASSERT(node::runtime::write_identity(dir.path(), identity).ok());
+    KVS_ASSERT(write_identity(dir.path(), identity).ok());
     std::ifstream in(dir.path() + "/node.json", std::ios::binary);
     out->emplace_back(std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>());
   }

@@ -9,7 +9,7 @@ import time
 
 import grpc
 
-from harness import BUILD, MIB, OVERHEAD, Cluster, Stream, equal, fails, pb, prefix, wait_for
+from harness import CLIENT, MIB, OVERHEAD, Cluster, Stream, equal, fails, pb, prefix, wait_for
 from replacement import members, start
 
 NO_SPACE = ("RESOURCE_EXHAUSTED", "etcdserver: mvcc: database space exceeded")
@@ -106,7 +106,7 @@ def test_an_alarm_survives_restarts_and_snapshots_but_no_restore():
 
         restored = cluster.make_node("--bootstrap")
         node.etcdctl("snapshot", "save", cluster.dir / "saved")
-        subprocess.run([BUILD / "bin/kvstore-client", "snapshot", "restore", cluster.dir / "saved",
+        subprocess.run([CLIENT, "snapshot", "restore", cluster.dir / "saved",
                         "--data-dir", restored.data_dir], check=True)
         restored.restart()
         restored.kv.Put(key=b"k")

@@ -10,7 +10,7 @@ import subprocess
 
 import grpc
 
-from harness import (BUILD, MIB, TIMEOUT, Cluster, Etcd, Receiver, equal, fails, free_port, pb,
+from harness import (CLIENT, MIB, TIMEOUT, Cluster, Etcd, Receiver, equal, fails, free_port, pb,
                      wait_for)
 from harness.protocol import make_channel, make_stub, messages
 
@@ -43,7 +43,7 @@ def refused(server, text, *arguments):
 
 
 def client(node, *arguments):
-    command = [BUILD / "bin/kvstore-client", f"--server=http://127.0.0.1:{node.http_port}"]
+    command = [CLIENT, f"--server=http://127.0.0.1:{node.http_port}"]
     return subprocess.check_output([*command, *arguments], text=True, timeout=TIMEOUT)
 
 

@@ -9,7 +9,7 @@ import threading
 
 from harness import Cluster, Stream, equal, fails, free_port, prefix, wait_for
 from harness.relay import Relay
-from keyspaces.spaces import client
+from harness.programs import client
 from native_test import SERVICE, failure
 from replacement import get, members, start
 

@@ -5,7 +5,7 @@ Method: removes a member of a real cluster, and calls it through every API and w
 import json
 import subprocess
 
-from harness import BUILD, TIMEOUT, Cluster, Receiver, Stream, equal, fails, wait_for
+from harness import CLIENT, TIMEOUT, Cluster, Receiver, Stream, equal, fails, wait_for
 
 STALE = "consistency=stale"
 
@@ -59,7 +59,7 @@ def test_clients_move_on():
             equal(cluster.etcdctl("put", f"k{i}", "v"), "OK\n")
         for protocol, port in ("http", "http_port"), ("grpc", "grpc_port"):
             servers = ",".join(f"127.0.0.1:{getattr(one, port)}" for one in (node, leader))
-            subprocess.run([BUILD / "bin/kvstore-client", "--protocol", protocol, "--server",
+            subprocess.run([CLIENT, "--protocol", protocol, "--server",
                             servers, "put", "k", "v", "--no-request-id"], check=True,
                            timeout=TIMEOUT)
 

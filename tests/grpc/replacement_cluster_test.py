@@ -5,7 +5,7 @@ Method: real members, and a real etcd on their directories.
 import os
 import subprocess
 
-from harness import BUILD, ROOT, TIMEOUT, Etcd, basic, equal, fails, wait_for
+from harness import CLIENT, ROOT, TIMEOUT, Etcd, basic, equal, fails, wait_for
 from replacement import get, members, run, start
 
 
@@ -19,7 +19,7 @@ def test_etcd_refuses_the_directory():
         etcd.kv.Put(key=b"k", value=b"v")
         etcd.stop()
         for _ in range(2):
-            subprocess.run([BUILD / "bin/kvstore-client", "snapshot", "restore", etcd.data_dir, "--force",
+            subprocess.run([CLIENT, "snapshot", "restore", etcd.data_dir, "--force",
                             "--data-dir", node.data_dir], check=True)
         etcd.data_dir, guard = node.data_dir, node.data_dir / "member"
         for _ in range(2):

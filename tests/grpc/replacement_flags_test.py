@@ -13,7 +13,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from harness import BUILD, ROOT, Etcd, equal, fails, free_port, wait_for
+from harness import CLIENT, ROOT, Etcd, equal, fails, free_port, wait_for
 from harness.protocol import make_channel, make_stub
 from replacement import Member, config, get, members, run, start
 
@@ -147,7 +147,7 @@ def test_a_directory_of_etcd_is_refused_and_migrated():
         assert "kvstore-client snapshot restore" in message, message
         equal(files(etcd.data_dir), before)
         for node, source in zip(nodes, [behind, etcd.data_dir, etcd.data_dir], strict=True):
-            subprocess.run([BUILD / "bin/kvstore-client", "snapshot", "restore", source,
+            subprocess.run([CLIENT, "snapshot", "restore", source,
                             "--data-dir", node.data_dir], check=True)
         start(*nodes)
         for node in nodes:

@@ -8,3 +8,4 @@ SANITIZED = bool(os.environ.get("KVS_SANITIZE"))
 OVERHEAD = 6 if SANITIZED else 1  # kSanitizerOverhead in tests/support/sanitizer.hpp
 TIMEOUT = 30 * OVERHEAD  # seconds
 MIB = 1 << 20
+CLIENT = BUILD / "bin/kvstore-client"

@@ -8,15 +8,17 @@ import secrets
 import shutil
 import time
 
-from harness import BUILD, MIB, Cluster, Program, basic, equal, wait_for
-from spaces import (await_agreement, client, create, fill_small_disk, folders, ok, refusal, request, small_disk,
-                    turn_auth_on, use_small_disk)
+from harness import CLIENT, MIB, Cluster, Program, basic, equal, wait_for
+from harness.api import ok, refusal, request, turn_auth_on
+from harness.disks import fill_small_disk, small_disk, use_small_disk
+from harness.keyspaces import await_agreement, create, folders
+from harness.programs import client
 
 LARGE = secrets.token_bytes(3 << 20)
 
 
 def agent(node, keyspace, destination, changes="1s"):
-    return Program([BUILD / "bin/kvstore-client", f"--server=127.0.0.1:{node.http_port}", "--keyspace", keyspace,
+    return Program([CLIENT, f"--server=127.0.0.1:{node.http_port}", "--keyspace", keyspace,
                     "backup", "run", "--to", destination, "--changes", changes])
 
 

@@ -8,7 +8,8 @@ import time
 from backup.agent import client
 from harness import Cluster, equal
 from harness.relay import Link, Relay
-from spaces import add_host, ok
+from harness.api import ok
+from harness.keyspaces import add_host
 
 
 def connections_for_a_read(choose_nodes, delay_seconds=0):

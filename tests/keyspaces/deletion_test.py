@@ -10,7 +10,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 from harness import Cluster, equal, wait_for
 from libraries.network import Peers
-from spaces import add_host, client, create, folders, ok, refusal, request, turn_auth_on
+from harness.api import ok, refusal, request, turn_auth_on
+from harness.keyspaces import add_host, create, folders
+from harness.programs import client
 
 
 def check_restart(cluster, node):

@@ -6,10 +6,11 @@ import json
 import shutil
 import subprocess
 
-from backup.agent import with_small_disks
+from harness.disks import with_small_disks
 from harness import BUILD, MIB, TIMEOUT, Cluster, equal
 from journal_test import NAMES, check, files_of, refused_start, with_writes, write_at_once
-from spaces import await_agreement, encrypted_node, ok
+from harness.api import ok
+from harness.keyspaces import await_agreement, encrypted_node
 
 LMDB, MEMORY = (BUILD / f"tests/plugins/storage-{name}.so" for name in ("lmdb", "memory"))
 DEFAULTS = ("log-file", "storage-leveldb")

@@ -3,7 +3,9 @@
 Method: real servers, with a second gRPC port.
 """
 from harness import REQUIRE_LEADER, Stream, equal, fails, prefix, wait_for
-from spaces import add_host, client, create, ok, own_stub, with_listeners
+from harness.api import ok
+from harness.keyspaces import add_host, create, own_stub, with_listeners
+from harness.programs import client
 
 
 def test_a_listener_is_a_cluster():

@@ -17,7 +17,8 @@ import threading
 import time
 
 from harness import BUILD, TIMEOUT, Cluster, equal, wait_for
-from spaces import add_host, await_agreement, folders, request
+from harness.api import request
+from harness.keyspaces import add_host, await_agreement, folders
 
 IS_LONG = "KVS_SOAK_SECONDS" in os.environ
 SECONDS = int(os.environ.get("KVS_SOAK_SECONDS", "15"))

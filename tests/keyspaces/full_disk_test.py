@@ -9,7 +9,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import MIB, Cluster, equal, wait_for
-from spaces import client, create, encrypted_node, fill_small_disk, ok, request, small_disk, use_small_disk
+from harness.api import ok, request
+from harness.disks import fill_small_disk, small_disk, use_small_disk
+from harness.keyspaces import create, encrypted_node
+from harness.programs import client
 
 NAMES = [f"ks{number}" for number in range(16)]
 

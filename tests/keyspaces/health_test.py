@@ -7,7 +7,9 @@ import re
 import shutil
 
 from harness import Cluster, equal, wait_for
-from spaces import add_host, client, create, ok, request, run_client, turn_auth_on
+from harness.api import ok, request, turn_auth_on
+from harness.keyspaces import add_host, create
+from harness.programs import client, run_client
 
 
 def await_problem(node, pattern):

@@ -7,7 +7,9 @@ import json
 import time
 
 from harness import MIB, TIMEOUT, Cluster, equal, wait_for
-from spaces import add_host, client, create, folders, ok, refusal, request, turn_auth_on, with_listeners
+from harness.api import ok, refusal, request, turn_auth_on
+from harness.keyspaces import add_host, create, folders, with_listeners
+from harness.programs import client
 
 MISSING = (404, "keyspace_not_found")
 DATA_REQUESTS = [

@@ -10,7 +10,9 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import MIB, SANITIZED, Cluster, equal, wait_for
-from spaces import create, encrypted_node, ok, refused_start, salvage, turn_auth_on
+from harness.api import ok, turn_auth_on
+from harness.keyspaces import create, encrypted_node
+from harness.programs import refused_start, salvage
 
 NAMES = ["a", "b", "c", "d"]
 

@@ -7,7 +7,9 @@ import shutil
 import time
 
 from harness import Cluster, wait_for
-from spaces import await_plan, client, create, ok, request
+from harness.api import ok, request
+from harness.keyspaces import await_plan, create
+from harness.programs import client
 
 CHECKPOINTS = {"leases.checkpoint_ms": 200}
 TTL_MS, AGE_MS = 3_600_000, 8000

@@ -7,9 +7,11 @@ import json
 import os
 import shutil
 
-from harness import BUILD, MIB, Cluster, Program, equal, wait_for
-from spaces import (add_host, await_agreement, client, create, fill_small_disk, folders, nodes_of, ok, refusal,
-                    request, use_small_disk)
+from harness import CLIENT, MIB, Cluster, Program, equal, wait_for
+from harness.api import ok, refusal, request
+from harness.disks import fill_small_disk, use_small_disk
+from harness.keyspaces import add_host, await_agreement, create, folders, nodes_of
+from harness.programs import client
 
 NAMES = ["a", "b", "c", "d"]
 
@@ -20,7 +22,7 @@ def test_from_three_nodes_to_six():
         for name in NAMES:
             client(first, "keyspace", "create", name)
             client(first, "--keyspace", name, "put", "k", name)
-        watch = [BUILD / "bin/kvstore-client", f"--server=127.0.0.1:{first.http_port}",
+        watch = [CLIENT, f"--server=127.0.0.1:{first.http_port}",
                  "--keyspace=a", "--format=json", "watch", "k", "--from-revision=2"]
         with Program(watch) as watcher:
             equal(json.loads(watcher.receive())["revision"], 2)

@@ -5,7 +5,9 @@ Method: real servers at their defaults join clusters that already have keyspaces
 import shutil
 
 from harness import Cluster, equal, wait_for
-from spaces import add_host, client, create, nodes_of, ok, request, run_client
+from harness.api import ok, request
+from harness.keyspaces import add_host, create, nodes_of
+from harness.programs import client, run_client
 
 
 def join(cluster, *flags):

@@ -5,7 +5,9 @@ Method: real servers restart with other settings.
 import shutil
 
 from harness import Cluster, Node, equal, wait_for
-from spaces import client, create, ok, request, run_server
+from harness.api import ok, request
+from harness.keyspaces import create
+from harness.programs import client, run_server
 
 # Without history.keep=until_compacted, each write causes a compaction.
 SHORT_HISTORY = {"history.keep_revisions": 0, "history.keep_ms": 0}

@@ -12,7 +12,9 @@ from pathlib import Path
 
 from backup.agent import CLIENT, Agent, catalogs, new_key
 from harness import TIMEOUT, Cluster, Node, basic, equal, wait_for
-from spaces import client, create, encrypted_node, ok, refusal, refused_start, request, run_client, turn_auth_on
+from harness.api import ok, refusal, request, turn_auth_on
+from harness.keyspaces import create, encrypted_node
+from harness.programs import client, refused_start, run_client
 
 
 @contextlib.contextmanager

@@ -9,7 +9,9 @@ from typing import Any
 
 from backup.agent import CLIENT, Agent, catalogs, new_key
 from harness import TIMEOUT, Cluster, Node, equal, fails, wait_for
-from spaces import client, create, encrypted_node, ok, request, run_client, turn_auth_on, with_listeners
+from harness.api import ok, request, turn_auth_on
+from harness.keyspaces import create, encrypted_node, with_listeners
+from harness.programs import client, run_client
 
 
 def add_keyspaces(node: Node, *names: str, **settings: Any) -> None:

@@ -11,7 +11,9 @@ from datetime import UTC, datetime
 
 from backup.agent import CLIENT, Agent, new_key
 from harness import Cluster, basic, equal, free_port, wait_for
-from spaces import add_host, client, create, encrypted_node, ok, refusal, refused_start, run_client, turn_auth_on
+from harness.api import ok, refusal, turn_auth_on
+from harness.keyspaces import add_host, create, encrypted_node
+from harness.programs import client, refused_start, run_client
 
 ALL = "--all-keyspaces"
 SETTINGS = ("keys_max", "bytes_max", "history_keep", "history_keep_revisions", "history_keep_ms", "history_bytes_max")

@@ -2,10 +2,9 @@
 import subprocess
 
 from faulty_proxy import PATIENT_NODE, Proxies
-from harness import BUILD, OVERHEAD, TIMEOUT, Cluster, Program, equal, wait_for
+from harness import CLIENT, OVERHEAD, TIMEOUT, Cluster, Program, equal, wait_for
 from network import Peers, balancer
 
-CLIENT = BUILD / "bin/kvstore-client"
 
 
 def exit_code(urls, *arguments, timeout=9 * OVERHEAD):

@@ -9,7 +9,7 @@ import tempfile
 from pathlib import Path
 from unittest import mock
 
-from harness import BUILD, equal, wait_for
+from harness import CLIENT, equal, wait_for
 from languages import Driver, build, run
 
 from cluster.security.accounts import ok, secured
@@ -27,7 +27,7 @@ await assert.rejects(new Client({ tls: "app", agent }).get("secret"), { code: "p
 def check(language):
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name) / "certs"
-        cert = lambda *words: subprocess.run([BUILD / "bin/kvstore-client", "cert", *words, "--dir", folder],
+        cert = lambda *words: subprocess.run([CLIENT, "cert", *words, "--dir", folder],
                                              check=True, capture_output=True)
         for command in ("init node1=127.0.0.1", "user app gone", "revoke gone", "rotate-ca begin", "renew"):
             cert(*command.split())

@@ -7,10 +7,11 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from harness import BUILD, TIMEOUT, Etcd, equal, spawn, wait_for
-from keyspaces.spaces import client, create, ok, refusal, request, turn_auth_on  # noqa: F401
+from harness import CLIENT, TIMEOUT, Etcd, equal, spawn, wait_for
+from harness.api import ok, refusal, request, turn_auth_on  # noqa: F401
+from harness.keyspaces import create  # noqa: F401
+from harness.programs import client  # noqa: F401
 
-CLIENT = BUILD / "bin/kvstore-client"
 
 
 def urls(cluster):

@@ -6,7 +6,7 @@ Method: mirrors between real clusters, of which some nodes have a key.
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import Cluster, equal
-from keyspaces.spaces import encrypted_node
+from harness.keyspaces import encrypted_node
 from mirrors import Mirror, as_root, await_copy, client, copy_once, keys, mirror, ok, put, status, turn_auth_on
 
 ALLOW = "--allow-plaintext"

@@ -6,7 +6,7 @@ import json
 import os
 import time
 
-from backup.agent import with_small_disks
+from harness.disks import with_small_disks
 from harness import MIB, Cluster, Etcd, equal, wait_for
 from mirrors import Mirror, await_copy, copy_once, ok, put, status
 from switch_test import proxy

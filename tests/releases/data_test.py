@@ -27,7 +27,8 @@ from data_fixture import (
     unread_fields,
 )
 from harness import TIMEOUT, equal, spawn, wait_for
-from keyspaces import spaces
+from harness.keyspaces import create
+from harness.programs import client
 
 KILLS = 50
 NODES = {"kvstore-server": FixtureNode, "kvstore-etcd": EtcdFixtureNode}
@@ -205,10 +206,10 @@ def test_the_client_guards_a_deletion_at_an_old_level():
         node = FixtureNode([*expected["server_args"], "--hold-feature-level"])
         with node.running():
             node.wait_ready()
-            spaces.create(node, "empty")
+            create(node, "empty")
             equal(spaces.refusal(node, "DELETE", "/keyspaces/empty?if_empty=true"), (501, "unsupported"))
-            assert "pass --force" in spaces.client(node, "keyspace", "delete", "events", code=5)
-            spaces.client(node, "keyspace", "delete", "empty")
+            assert "pass --force" in client(node, "keyspace", "delete", "events", code=5)
+            client(node, "keyspace", "delete", "empty")
 
 
 def test_a_killed_restore_continues_with_initial_members():

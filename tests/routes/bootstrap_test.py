@@ -6,7 +6,8 @@ import shutil
 import time
 
 from harness import Cluster, equal, wait_for
-from keyspaces.spaces import client, ok, request
+from harness.api import ok, request
+from harness.programs import client
 
 
 def check_wiped_founder(cluster):

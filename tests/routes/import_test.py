@@ -6,12 +6,12 @@ import json
 import subprocess
 
 from api import ok, put_all
-from harness import BUILD, TIMEOUT, Cluster, equal
+from harness import CLIENT, TIMEOUT, Cluster, equal
 
 
 def client(node, *arguments, input="", code=0):
     server = [] if "grpc" in arguments else ["--server", f"127.0.0.1:{node.http_port}"]
-    done = subprocess.run([BUILD / "bin/kvstore-client", f"--timeout={TIMEOUT}s", *server, *arguments],
+    done = subprocess.run([CLIENT, f"--timeout={TIMEOUT}s", *server, *arguments],
                           input=input, capture_output=True, text=True, timeout=2 * TIMEOUT)
     assert done.returncode == code, done
     return done

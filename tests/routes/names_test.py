@@ -6,7 +6,7 @@ import socket
 import subprocess
 from pathlib import Path
 
-from harness import BUILD, MIB, Cluster, equal, free_port, wait_for
+from harness import CLIENT, MIB, Cluster, equal, free_port, wait_for
 
 
 def test_former_options():
@@ -46,7 +46,7 @@ def test_former_options_lower_no_limit():
 def test_member_add_prints_ok_pending():
     with Cluster() as (node,):
         lines = subprocess.check_output(
-            [BUILD / "bin/kvstore-client", "--server", f"127.0.0.1:{node.http_port}",
+            [CLIENT, "--server", f"127.0.0.1:{node.http_port}",
              "member", "add", "late", f"127.0.0.1:{free_port()}"], text=True).splitlines()
         equal(lines[0].split()[:3], ["OK", "late", "pending"])
         assert lines[1].startswith("late is admitted and will join once this is resolved: "), lines

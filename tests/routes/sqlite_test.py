@@ -8,7 +8,7 @@ import sqlite3
 import grpc
 
 from harness import Cluster, Node, equal
-from keyspaces.spaces import refused_start
+from harness.programs import refused_start
 
 
 def change(node: Node, pattern: str, statement: str) -> None:

@@ -8,9 +8,8 @@ import os
 import subprocess
 import time
 
-from harness import BUILD, TIMEOUT, Cluster, Program, equal, wait_for
+from harness import CLIENT, TIMEOUT, Cluster, Program, equal, wait_for
 
-CLIENT = BUILD / "bin/kvstore-client"
 
 
 def run(*command, code=0):

@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from harness import BUILD, ROOT, Cluster, equal
+from harness import BUILD, CLIENT, ROOT, Cluster, equal
 
 PROJECT = """cmake_minimum_required(VERSION 3.25)
 project(probe CXX)
@@ -40,7 +40,7 @@ def test_every_member_reports_a_hold():
     cluster[1].flags.append("--hold-feature-level")
     with cluster:
         for node in cluster.nodes:
-            client = [BUILD / "bin/kvstore-client", "--server", f"127.0.0.1:{node.http_port}"]
+            client = [CLIENT, "--server", f"127.0.0.1:{node.http_port}"]
             run(*client, "put", "key", "value")
             run(*client, "get", "key")
             level = node.status()["members"][0]["feature_level_max"]

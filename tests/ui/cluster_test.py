@@ -9,7 +9,7 @@ import subprocess
 import time
 
 from console import HOSTILE, audit, check_quiet, confirm, console, put, see_links, three_nodes, url_of
-from harness import BUILD, TIMEOUT, equal
+from harness import CLIENT, TIMEOUT, equal
 
 HEALTHY = "The cluster is healthy"
 RESERVE_MAX = 1 << 40
@@ -198,7 +198,7 @@ def check_snapshot_download(browser, cluster):
     browser.click("button", "Download snapshot")
     file = cluster.dir / "downloaded"
     file.write_bytes(browser.download()[1])
-    done = subprocess.run([BUILD / "bin/kvstore-client", "--format=json", "snapshot", "status", file],
+    done = subprocess.run([CLIENT, "--format=json", "snapshot", "status", file],
                           capture_output=True, timeout=TIMEOUT)
     assert done.returncode == 0, done
     equal(json.loads(done.stdout)["revision"], revision)

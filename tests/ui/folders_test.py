@@ -10,7 +10,7 @@ from urllib.parse import quote
 from cluster.security.accounts import secured
 from console import (HOSTILE, audit, check_quiet, confirm, console, ok, put, refused, see_links,
                      stored, three_nodes, url_of)
-from harness import BUILD, MIB, TIMEOUT, basic, equal
+from harness import CLIENT, MIB, TIMEOUT, basic, equal
 from routes.api import put_all
 from users_test import log_in
 
@@ -115,7 +115,7 @@ def export_and_import(browser, node):
     browser.click("button", "Export")
     exported = browser.download()[1]
     listed = subprocess.run(
-        [BUILD / "bin/kvstore-client", f"--server=127.0.0.1:{node.http_port}", "export"],
+        [CLIENT, f"--server=127.0.0.1:{node.http_port}", "export"],
         capture_output=True, timeout=TIMEOUT, check=True).stdout
     assert exported == listed, [[line[-150:] for line in file.splitlines()] for file in (exported, listed)]
 

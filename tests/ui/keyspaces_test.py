@@ -6,7 +6,9 @@ import json
 
 from console import audit, confirm, console, put, refused, see_links, stored, three_nodes, url_of
 from harness import equal
-from keyspaces.spaces import client, create, encrypted_node, ok
+from harness.api import ok
+from harness.keyspaces import create, encrypted_node
+from harness.programs import client
 
 
 def test_create_open_and_delete():

@@ -2,13 +2,13 @@
 
 #include <fmt/format.h>
 
-#include "node/json_fields.hpp"
+#include "node/arguments.hpp"
 
 namespace kvstore::node {
 namespace {
 
 // The ranges are those of history.* in the configuration.
-std::optional<uint64_t> number_within(auth::Arguments* arguments, const char* field, uint64_t least,
+std::optional<uint64_t> number_within(Arguments* arguments, const char* field, uint64_t least,
                                       uint64_t most) {
   const std::optional<uint64_t> number = arguments->number(field);
   if (number && (*number < least || *number > most))
@@ -18,7 +18,7 @@ std::optional<uint64_t> number_within(auth::Arguments* arguments, const char* fi
 
 }  // namespace
 
-KeyspaceSettings::KeyspaceSettings(auth::Arguments* arguments)
+KeyspaceSettings::KeyspaceSettings(Arguments* arguments)
     : keys_max_(arguments->number("keys_max")),
       bytes_max_(arguments->number("bytes_max")),
       keep_(arguments->text("history_keep")),

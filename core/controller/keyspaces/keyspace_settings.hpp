@@ -13,7 +13,7 @@ namespace kvstore::node {
 class KeyspaceSettings {
  public:
   // Reports errors to `arguments`.
-  explicit KeyspaceSettings(auth::Arguments* arguments);
+  explicit KeyspaceSettings(Arguments* arguments);
 
   // Changes the settings that were given.  INVALID if they do not fit the others.
   Status apply(Keyspace* keyspace) const;

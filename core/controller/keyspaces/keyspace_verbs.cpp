@@ -20,12 +20,6 @@ namespace {
 
 constexpr uint64_t kAutomaticChangeMs = 2'000;
 
-std::string required_text(auth::Arguments* arguments, const char* field) {
-  std::string text = arguments->text(field).value_or("");
-  if (text.empty()) arguments->fail(fmt::format("'{}' is required", field));
-  return text;
-}
-
 // A new or restored keyspace is as protected as `default`.
 Status inherit_access(const Context& ctx, Keyspace* keyspace) {
   const kv::auth::RulesPtr& rules = ctx.applied().rules;
@@ -42,7 +36,7 @@ Status inherit_access(const Context& ctx, Keyspace* keyspace) {
           Reason::kRootRequired};
 }
 
-std::string read_backup_node(auth::Arguments* arguments) {
+std::string read_backup_node(Arguments* arguments) {
   const std::optional<std::string> node = arguments->text("restore_on");
   if (node == "") arguments->fail("'restore_on' must be the name of a node");
   return node.value_or("");
@@ -88,8 +82,8 @@ void respond_with_moves(ControlPtr call, uint64_t /*version*/, const std::string
 }  // namespace
 
 void KeyspaceVerbs::create(ControlPtr control) {
-  auth::Arguments arguments(control->json);
-  const std::string name = required_text(&arguments, "name");
+  Arguments arguments(control->json);
+  const std::string name = arguments.required_text("name");
   const std::optional<uint64_t> replicas = arguments.number("replicas");
   const std::optional<std::vector<std::string>> nodes = arguments.texts("nodes");
   const std::string backup_node = read_backup_node(&arguments);
@@ -102,7 +96,7 @@ void KeyspaceVerbs::create(ControlPtr control) {
     auto edit = [=, this](Placement* placement) {
       Keyspace keyspace;
       keyspace.name = name;
-      auth::Arguments defaults(saved);
+      Arguments defaults(saved);
       const uint64_t usual = nodes ? 0 : defaults.number("replicas").value_or(0);
       if (Status s = inherit_access(ctx_, &keyspace); !s.ok()) return s;
       if (Status s = KeyspaceSettings(&defaults).apply(&keyspace); !s.ok()) return s;
@@ -124,8 +118,8 @@ void KeyspaceVerbs::create(ControlPtr control) {
 }
 
 void KeyspaceVerbs::update(ControlPtr control) {
-  auth::Arguments arguments(control->json);
-  const std::string name = required_text(&arguments, "name");
+  Arguments arguments(control->json);
+  const std::string name = arguments.required_text("name");
   const std::optional<uint64_t> replicas = arguments.number("replicas");
   const KeyspaceSettings settings(&arguments);
   if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
@@ -141,8 +135,8 @@ void KeyspaceVerbs::update(ControlPtr control) {
 }
 
 void KeyspaceVerbs::remove(ControlPtr control) {
-  auth::Arguments arguments(control->json);
-  const std::string name = required_text(&arguments, "name");
+  Arguments arguments(control->json);
+  const std::string name = arguments.required_text("name");
   const bool if_empty = arguments.boolean("if_empty").value_or(false);
   Status status = arguments.finish();
   if (status.ok() && if_empty) status = LevelCheck(ctx_, peers_).check_level(kv::kIsolationLevel);
@@ -207,9 +201,9 @@ void KeyspaceVerbs::remove_if_empty(ControlPtr control, const Deletion& deletion
 }
 
 void KeyspaceVerbs::recover(ControlPtr control) {
-  auth::Arguments arguments(control->json);
+  Arguments arguments(control->json);
   const RecoveryRequest request{
-      required_text(&arguments, "name"), arguments.text("from").value_or(""),
+      arguments.required_text("name"), arguments.text("from").value_or(""),
       arguments.boolean("force").value_or(false), read_backup_node(&arguments)};
   if (!request.from.empty() && !request.backup_node.empty())
     arguments.fail("give either 'from' or 'restore_on'");
@@ -267,18 +261,18 @@ void KeyspaceVerbs::start_recovery(ControlPtr control, const RecoveryRequest& re
 }
 
 void KeyspaceVerbs::move(ControlPtr control) {
-  auth::Arguments arguments(control->json);
-  const std::string name = required_text(&arguments, "name");
-  const std::string from = required_text(&arguments, "from");
+  Arguments arguments(control->json);
+  const std::string name = arguments.required_text("name");
+  const std::string from = arguments.required_text("from");
   const std::string to = arguments.text("to").value_or("");
   plan_moves(std::move(control), arguments.finish(),
              [=](Placement* placement) { return placement->move(name, from, to); });
 }
 
 void KeyspaceVerbs::replace(ControlPtr control) {
-  auth::Arguments arguments(control->json);
-  const std::string from = required_text(&arguments, "old");
-  const std::string to = required_text(&arguments, "new");
+  Arguments arguments(control->json);
+  const std::string from = arguments.required_text("old");
+  const std::string to = arguments.required_text("new");
   // The replicas of a removed node may have been replaced already.
   const bool was_member = ctx_.membership().is_retired_name(from);
   plan_moves(std::move(control), arguments.finish(),
@@ -286,8 +280,8 @@ void KeyspaceVerbs::replace(ControlPtr control) {
 }
 
 void KeyspaceVerbs::drain(ControlPtr control) {
-  auth::Arguments arguments(control->json);
-  const std::string from = required_text(&arguments, "node_id");
+  Arguments arguments(control->json);
+  const std::string from = arguments.required_text("node_id");
   const bool undoes = arguments.boolean("undo").value_or(false);
   plan_moves(std::move(control), arguments.finish(), [=](Placement* placement) {
     return undoes ? placement->undrain(from) : placement->drain(from);
@@ -295,7 +289,7 @@ void KeyspaceVerbs::drain(ControlPtr control) {
 }
 
 void KeyspaceVerbs::rebalance(ControlPtr control) {
-  const Status arguments = auth::Arguments(control->json).finish();
+  const Status arguments = Arguments(control->json).finish();
   plan_moves(std::move(control), arguments, [](Placement* placement) {
     placement->rebalance();
     return Status();
@@ -320,15 +314,15 @@ void KeyspaceVerbs::drop_removed(ControlPtr control) {
 }
 
 void KeyspaceVerbs::list(ControlPtr control) {
-  if (Status s = auth::Arguments(control->json).finish(); !s.ok()) return control->fail(s);
+  if (Status s = Arguments(control->json).finish(); !s.ok()) return control->fail(s);
   survey(std::move(control), [this](ControlPtr call, const Survey& found) {
     call->finish(Code::kOk, {}, text_of(found.describe_all(ctx_, *catalog_)));
   });
 }
 
 void KeyspaceVerbs::get(ControlPtr control) {
-  auth::Arguments arguments(control->json);
-  const std::string name = required_text(&arguments, "name");
+  Arguments arguments(control->json);
+  const std::string name = arguments.required_text("name");
   if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
   survey(std::move(control), [this, name](ControlPtr call, const Survey& found) {
     if (name == kDefaultKeyspace)

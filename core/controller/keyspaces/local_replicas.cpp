@@ -9,9 +9,9 @@
 #include <nlohmann/json.hpp>
 
 #include "controller/keyspaces/hosts.hpp"
+#include "node/arguments.hpp"
 #include "node/auth/documents.hpp"
 #include "node/json_bytes.hpp"
-#include "node/json_fields.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -90,7 +90,7 @@ void LocalReplicas::describe(ControlPtr control, uint64_t token) const {
         {"voters", view ? view->voters : std::vector<std::string>()},
         {"problem", problem}};
   }
-  const std::string sought = JsonFields(control->json).string("backup_of", "");
+  const std::string sought = Arguments(control->json).text("backup_of").value_or("");
   const std::string backup =
       find_backup_ && sdk::is_keyspace_name(sought) ? find_backup_(sought) : "";
   control->finish(Code::kOk, {},

@@ -36,7 +36,7 @@ struct ReplicaProgress {
   uint64_t copy_bytes = 0;      // an estimate of the disk space that a copy needs
   raft::LogId last = {};        // of its log
   bool is_primary = true;       // not a standby, and not fenced
-  std::string dispute = {};     // Integrity::problem
+  std::string dispute = {};     // Integrity::worst()
   uint64_t quota_version = 0;   // as applied
   bool operator==(const ReplicaProgress&) const = default;
 };
@@ -63,6 +63,8 @@ class LocalReplicas {
   void on_lost(raft::NodeId replica, std::string problem, Loss loss = Loss::kMissing) {
     replicas_[replica] = {{}, {}, std::move(problem), false, loss};
   }
+  // A damaged replica runs again.
+  void on_found(raft::NodeId replica) { replicas_.erase(replica); }
   // A joining replica has aborted a snapshot that did not fit, or has more room now.
   void on_lacks_space(raft::NodeId replica, bool lacks) { replicas_[replica].lacks_space = lacks; }
   // `find` returns the settings of the backup that waits for a keyspace of this name, as JSON, or

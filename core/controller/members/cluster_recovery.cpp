@@ -43,6 +43,10 @@ void ClusterRecovery::position(ControlPtr control) {
     if (group_.peers.is_connected(member.id)) connected.push_back(member.name);
   }
   const raft::RaftNode& raft = ctx_.raft();
+  std::vector<std::string> reverted;
+  for (const raft::NodeId id : raft.reverted_members()) {
+    if (const MemberInfo* member = ctx_.membership().find(id)) reverted.push_back(member->name);
+  }
   control->finish(Code::kOk, {},
                   text_of(nlohmann::json{{"term", raft.term().value},
                                          {"last_term", raft.log().last().term.value},
@@ -51,13 +55,14 @@ void ClusterRecovery::position(ControlPtr control) {
                                          {"is_reverted", raft.reverted()},
                                          {"is_recovering", plan_.has_value()},
                                          {"connected", connected},
+                                         {"reverted", reverted},
                                          {"version", catalog_->version},
                                          {"catalog", sdk::base64_encode(catalog_->encode())}}));
 }
 
 std::optional<ClusterRecovery::Position> ClusterRecovery::parse_position(
     const std::string& response) {
-  auth::Arguments fields(response);
+  Arguments fields(response);
   const auto number = [&fields](const char* name) { return fields.number(name).value_or(0); };
   const auto is_set = [&fields](const char* name) { return fields.boolean(name).value_or(false); };
   const std::string content = sdk::base64_decode(fields.text("catalog").value_or("")).value_or("");
@@ -69,11 +74,12 @@ std::optional<ClusterRecovery::Position> ClusterRecovery::parse_position(
                   is_set("is_reverted"),
                   is_set("is_recovering"),
                   fields.texts("connected").value_or(std::vector<std::string>()),
+                  fields.texts("reverted").value_or(std::vector<std::string>()),
                   *catalog};
 }
 
 void ClusterRecovery::recover(ControlPtr control) {
-  auth::Arguments arguments(control->json);
+  Arguments arguments(control->json);
   const Request request{arguments.texts("lost").value_or(std::vector<std::string>()),
                         arguments.boolean("force").value_or(false),
                         arguments.boolean("dry_run").value_or(false)};
@@ -143,7 +149,13 @@ Status ClusterRecovery::check_quorum_is_lost(const Request& request, const Posit
   }
   const raft::Configuration& configuration = ctx_.raft().configuration();
   const auto voters = std::ranges::count_if(found, [&](const auto& one) {
-    return configuration.is_voter(one.first) && !one.second.is_reverted;
+    // Only a leader tells a member that it has lost entries, so the others may know more.
+    const MemberInfo* member = ctx_.membership().find(one.first);
+    const auto distrusts = [member](const auto& other) {
+      return has_name(other.second.reverted, member->name);
+    };
+    return member != nullptr && configuration.is_voter(one.first) && !one.second.is_reverted &&
+           std::ranges::none_of(found, distrusts);
   });
   if (std::cmp_greater_equal(voters, configuration.quorum()))
     return not_recovered("a majority of the voters responds: wait for their election");
@@ -171,14 +183,13 @@ Status ClusterRecovery::check_lost_members(const Request& request, const Positio
     const auto reaches = [&name](const auto& one) { return has_name(one.second.connected, name); };
     if (found.contains(member->id) || std::ranges::any_of(found, reaches))
       return not_recovered(fmt::format("'{}' is not lost: a survivor is connected to it", name));
-    if (rebuild_.awaits_repair(member->id))
-      return not_recovered(fmt::format("'{}' is not lost: it waits for its repair", name));
   }
-  const std::vector<std::string> damaged = damaged_members(found);
+  std::vector<std::string> damaged = damaged_members(found);
+  std::erase_if(damaged, std::bind_front(has_name, request.lost));
   if (!damaged.empty() && !request.force) {
     return not_recovered(fmt::format(
-        "these nodes are damaged, and may have newer writes: {}. Their repair would delete those: "
-        "copy their data directories, and then force the recovery",
+        "these nodes are damaged, and may have newer writes: {}. Salvage them to keep those, and "
+        "then name them as lost. They rejoin, and keep their old files",
         fmt::join(damaged, ",")));
   }
   std::vector<std::string> voters, others;

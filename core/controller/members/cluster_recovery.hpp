@@ -44,6 +44,7 @@ class ClusterRecovery {
     raft::LogId last;
     bool leads = false, is_reverted = false, is_recovering = false;
     std::vector<std::string> connected;
+    std::vector<std::string> reverted;  // members that it knows to have lost entries
     CatalogPtr catalog;
   };
   using Positions = std::map<raft::NodeId, Position>;  // of the members that respond

@@ -5,7 +5,7 @@
 
 #include <fmt/format.h>
 
-#include "wire/old_data.hpp"
+#include "base/advice.hpp"
 
 namespace kvstore::node {
 
@@ -130,7 +130,7 @@ Status validate_handshake(const Identity& self, const Membership& membership,
   if (membership.is_removed(id)) {
     return {Code::kClosed,
             fmt::format("'{}' {}: to rejoin, empty its data directory and add it again{}",
-                        remote.name, kWasRemoved, wire::kHowToEmpty)};
+                        remote.name, kWasRemoved, kHowToEmpty)};
   }
   // A lagging node may not know every member yet, so accept any node of the same cluster. Raft
   // still checks the term of every message.

@@ -6,11 +6,11 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "base/advice.hpp"
 #include "controller/keyspaces/catalog_barrier.hpp"
-#include "node/json_fields.hpp"
+#include "node/arguments.hpp"
 #include "node/members/voter_check.hpp"
 #include "node/requests/level_check.hpp"
-#include "wire/old_data.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -28,7 +28,7 @@ Status changes_kind(const MemberInfo& member) {
   return {Code::kConflict,
           fmt::format("'{}' is {}a host-only node: to change that, remove it, empty its data "
                       "directory and add it again{}",
-                      member.name, member.host_only ? "" : "not ", wire::kHowToEmpty)};
+                      member.name, member.host_only ? "" : "not ", kHowToEmpty)};
 }
 
 Status hosts_keyspaces(const std::string& name, size_t replicas) {
@@ -46,20 +46,18 @@ std::string removed_json(const std::string& name) {
 }  // namespace
 
 void MemberChanges::add(ControlPtr control) {
-  JsonFields args(control->json);
+  Arguments args(control->json);
   AddCall call;
   Admission& wanted = call.admission;
-  if (args.has("node_id")) wanted.name = args.string("node_id");
-  wanted.address = args.string("address");
-  wanted.learner = args.boolean("learner", false);
-  wanted.host_only = catalog_.is_supported() && args.boolean("host_only", false);
-  call.must_exist = args.boolean("existing", false);
-  const uint64_t timeout_ms = args.number("timeout_ms", 10'000);
-  const uint64_t stable_ms = args.number("stable_ms", 0);
-  const bool counts_new = args.boolean("count_new", false);
-  if (!args.error().empty()) {
-    return control->fail(invalid_argument(args.error()));
-  }
+  if (args.has("node_id")) wanted.name = args.required_text("node_id");
+  wanted.address = args.required_text("address");
+  wanted.learner = args.boolean("learner").value_or(false);
+  wanted.host_only = catalog_.is_supported() && args.boolean("host_only").value_or(false);
+  call.must_exist = args.boolean("existing").value_or(false);
+  const uint64_t timeout_ms = args.number("timeout_ms").value_or(10'000);
+  const uint64_t stable_ms = args.number("stable_ms").value_or(0);
+  const bool counts_new = args.boolean("count_new").value_or(false);
+  if (Status s = args.first_error(); !s.ok()) return control->fail(s);
   if (Status s = check_stable(stable_ms, nullptr, counts_new); !s.ok()) return control->fail(s);
   if (Status s = check_host_only(wanted); !s.ok()) return control->fail(s);
   if (Status s = assign_id(&wanted); !s.ok()) return control->fail(s);
@@ -90,7 +88,7 @@ void MemberChanges::add(ControlPtr control) {
 Status MemberChanges::check_forwardable(const Control& control) const {
   if (control.verb != "cluster.add" || ctx_.leads() || !catalog_.is_supported() ||
       ctx_.applied().feature_level >= kv::kKeyspacesLevel ||
-      !JsonFields(control.json).boolean("host_only", false))
+      !Arguments(control.json).boolean("host_only").value_or(false))
     return Status();
   return {Code::kUnsupported,
           fmt::format("a host-only node needs feature level {}: upgrade all members first",
@@ -225,11 +223,11 @@ void MemberChanges::admit(AddCall call) {
 }
 
 void MemberChanges::remove(ControlPtr control) {
-  JsonFields args(control->json);
-  std::string name = args.string("node_id");
-  const Force force = args.boolean("force", false) ? Force::kYes : Force::kNo;
-  const uint64_t stable_ms = args.number("stable_ms", 0);
-  if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
+  Arguments args(control->json);
+  std::string name = args.required_text("node_id");
+  const Force force = args.boolean("force").value_or(false) ? Force::kYes : Force::kNo;
+  const uint64_t stable_ms = args.number("stable_ms").value_or(0);
+  if (Status s = args.first_error(); !s.ok()) return control->fail(s);
   const MemberInfo* leaving = ctx_.membership().find_name(name);
   // Only the removal of a working voter can weaken the quorum.
   if (leaving != nullptr && ctx_.raft().configuration().is_voter(leaving->id) &&
@@ -271,21 +269,21 @@ void MemberChanges::settle_removals() {
   std::vector<ControlPtr> done = forwarder_.take_settled([this](raft::NodeId sent_to,
                                                                 const Control& control) {
     if (control.verb != "cluster.remove") return false;
-    const std::string name = JsonFields(control.json).string("node_id");
+    const std::string name = Arguments(control.json).required_text("node_id");
     if (ctx_.removed()) return name == ctx_.identity().name;
     return ctx_.membership().find_name(name) == nullptr && ctx_.membership().is_removed(sent_to);
   });
   for (ControlPtr& control : done) {
-    const std::string name = JsonFields(control->json).string("node_id");
+    const std::string name = Arguments(control->json).required_text("node_id");
     control->finish(Code::kOk, {}, removed_json(name));
   }
 }
 
 // Handles a report that a member was reached at an address other than its configured one.
 void MemberChanges::moved(ControlPtr control) {
-  JsonFields args(control->json);
-  const std::string name = args.string("node_id"), address = args.string("address");
-  if (!args.error().empty()) return control->finish(Code::kInvalid, args.error());
+  Arguments args(control->json);
+  const std::string name = args.required_text("node_id"), address = args.required_text("address");
+  if (Status s = args.first_error(); !s.ok()) return control->fail(s);
   auto shared = std::make_shared<ControlPtr>(std::move(control));
   manager_.enqueue(
       [name, address](Membership* membership, raft::Configuration*) {

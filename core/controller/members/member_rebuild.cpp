@@ -181,7 +181,7 @@ std::string MemberRebuild::describe(const Plan& plan) {
 }
 
 void MemberRebuild::rebuild(ControlPtr control) {
-  auth::Arguments arguments(control->json);
+  Arguments arguments(control->json);
   const Request request{arguments.text("node_id").value_or(""),
                         arguments.boolean("force").value_or(false),
                         arguments.boolean("dry_run").value_or(false)};

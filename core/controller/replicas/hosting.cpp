@@ -80,6 +80,7 @@ Status Hosting::start_oldest(const Keyspace& keyspace) {
       if (lost_.insert(replica.id).second) port_->on_lost(keyspace, replica.id);
     } else if (!oldest || replica.id < oldest) {
       oldest = replica.id;
+      lost_.erase(oldest);
     }
   }
   if (!oldest || running_.contains(oldest)) return Status();

@@ -36,7 +36,7 @@ class HostingPort {
   virtual Status destroy(raft::NodeId replica) = 0;
   // The files of the replica are gone or damaged.  It must be moved or built again.
   virtual void on_lost(const Keyspace& keyspace, raft::NodeId replica) = 0;
-  // Once this is true, it stays so until destroy(), also after a restart.
+  // True while the replica must not run.  That may end, so that its files are read again.
   virtual bool is_damaged(raft::NodeId replica) const = 0;
   // Returns true if a damaged replica must keep its files, although the catalog has dropped it.
   virtual bool awaits_successor(raft::NodeId replica) = 0;
@@ -54,6 +54,10 @@ class Hosting {
   Status update(const CatalogPtr& catalog);
 
   const HostingRecord& record() const { return record_; }
+  // Returns true from on_lost() until the replica is started again.
+  bool has_reported_lost(raft::NodeId replica) const {
+    return lost_.contains(replica) && !running_.contains(replica);
+  }
 
  private:
   Status save(const HostingRecord& record);

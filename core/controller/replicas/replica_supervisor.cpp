@@ -4,7 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "node/json_fields.hpp"
+#include "node/arguments.hpp"
 
 namespace kvstore::node {
 

@@ -3,12 +3,7 @@
 #include <utility>
 #include <vector>
 
-#include "kv/auth/records.hpp"
-#include "kv/mirror/event_log.hpp"
-#include "kv/mirror/state.hpp"
-#include "kv/range.hpp"
-#include "kv/records/lease_records.hpp"
-#include "kv/records/system_records.hpp"
+#include "kv/records/renewal_table.hpp"
 #include "kv/successor.hpp"
 
 namespace kvstore::kv {
@@ -36,11 +31,9 @@ Status renew_state(Store* store, const Renewal& renewal, const AppliedMark& mark
   add(kPut, kLineageKey,
       encode_lineages(restored_mirror_state(*mirror, renewal.old_cluster_id, last_revision,
                                             machine->revision)));
-  add(kDelete, kMirrorKey);
-  add(kDelete, kEventBoundsKey);
-  add(kDeleteRange, kEventPrefix, sdk::end_of_prefix(kEventPrefix));
-  // The lost writes may include keep-alives.
-  add(kDeleteRange, kLeaseTimePrefix, sdk::end_of_prefix(kLeaseTimePrefix));
+  for (const SystemRecord& row : renewal_table::kRows) {
+    if (row.in_recovery == Fate::kDropped) add(kDeleteRange, row.key, row.end());
+  }
   // A host-only node may have later rules of the old cluster, and would keep them.
   if (rules->revision != 0) {
     rules->revision += kRevisionGap;

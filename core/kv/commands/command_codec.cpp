@@ -39,7 +39,8 @@ enum : uint8_t {
   kSharedLeaseGrant = 21,
   kPartCheckpoint = 22,
   kEmptyStoreQuota = 23,
-  kLeaseCheckpoint = 24
+  kLeaseCheckpoint = 24,
+  kMendCheckpoint = 25
 };
 
 constexpr uint32_t kKnownFlags =
@@ -128,6 +129,10 @@ struct Writer {
     e.u64(sweep.idle_before_ms);
   }
   void operator()(const Checkpoint& checkpoint) {
+    if (checkpoint.mend_token != 0) {
+      e.u8(kMendCheckpoint);
+      return e.u64(checkpoint.mend_token);
+    }
     if (checkpoint.part_bytes == 0) return e.u8(kCheckpoint);
     e.u8(kPartCheckpoint);
     e.varint(checkpoint.part_bytes);
@@ -245,7 +250,13 @@ class CommandReader {
     }
     return end;
   }
-  Checkpoint part_checkpoint() {
+  Checkpoint checkpoint(uint8_t kind) {
+    if (kind == kCheckpoint) return {};
+    if (kind == kMendCheckpoint) {
+      const uint64_t token = in_.u64();
+      if (token == 0) in_.fail();
+      return {.mend_token = token};
+    }
     Checkpoint part{in_.varint(), in_.u32(), std::string(in_.bytes())};
     if (part.part_bytes == 0) in_.fail();
     return part;
@@ -452,7 +463,8 @@ uint32_t raised_level(Bytes encoded) {
 
 bool is_checkpoint(Bytes encoded) {
   return encoded.size() > kKindOffset && encoded[0] == kCommandFormat &&
-         (encoded[kKindOffset] == kCheckpoint || encoded[kKindOffset] == kPartCheckpoint);
+         (encoded[kKindOffset] == kCheckpoint || encoded[kKindOffset] == kPartCheckpoint ||
+          encoded[kKindOffset] == kMendCheckpoint);
 }
 
 Result<DecodedCommand> decode_command(Bytes bytes) {
@@ -490,7 +502,8 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
       break;
     case kCheckpoint:
     case kPartCheckpoint:
-      out.command = kind == kCheckpoint ? Checkpoint{} : reader.part_checkpoint();
+    case kMendCheckpoint:
+      out.command = reader.checkpoint(kind);
       break;
     case kCompact:
     case kWatchableCompact:

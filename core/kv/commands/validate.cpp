@@ -173,8 +173,10 @@ uint32_t required_level(const Command& command) {
     return compact->watchable ? kEtcdLevel : kFeatureLevelMin;
   if (std::holds_alternative<AlarmChange>(command)) return kAlarmsLevel;
   if (std::holds_alternative<LeaseCheckpoint>(command)) return kLeaseCheckpointLevel;
-  if (const auto* checkpoint = std::get_if<Checkpoint>(&command))
+  if (const auto* checkpoint = std::get_if<Checkpoint>(&command)) {
+    if (checkpoint->mend_token != 0) return kMendLevel;
     return checkpoint->part_bytes != 0 ? kRepairLevel : kFeatureLevelMin;
+  }
   if (const auto* grant = std::get_if<LeaseGrant>(&command)) {
     if (grant->shared) return kSharedLeasesLevel;
     return grant->id > kChosenLeaseIdMax || grant->ttl_ms > kTtlMsMax ? kEtcdLevel

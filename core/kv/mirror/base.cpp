@@ -20,6 +20,7 @@
 #include "kv/records/history.hpp"
 #include "kv/records/lease_records.hpp"
 #include "kv/records/namespace_records.hpp"
+#include "kv/records/renewal_table.hpp"
 #include "kv/records/system_records.hpp"
 
 namespace kvstore::kv {
@@ -102,8 +103,12 @@ class BaseConverter {
       records_.emplace(key, value);
       return Status();
     };
-    const Status status = scan_system(view, kAlarmsKey, keep);
-    return status.ok() ? scan_system(view, kCatalogKey, keep) : status;
+    for (const SystemRecord& row : renewal_table::kRows) {
+      if (Status s = row.in_base == Fate::kOwn ? scan_system(view, row.key, keep) : Status();
+          !s.ok())
+        return s;
+    }
+    return Status();
   }
 
   // These return the errors of the sink, or what is wrong with the base.
@@ -205,10 +210,10 @@ class BaseConverter {
 
   // Drops the records that describe the source itself, such as its keyspaces and its role.
   Status take_system(Bytes key, Bytes value) {
-    if (key.starts_with(kLeaseIndexPrefix)) {
-      references_.add_lease_key(key);
-      return sink_(kTableSystem, key, value);
-    }
+    const SystemRecord* row = find_system_record(key);
+    if (row == nullptr || row->in_base == Fate::kDropped) return Status();
+    if (key.starts_with(kLeaseIndexPrefix)) references_.add_lease_key(key);
+    if (row->in_base == Fate::kKept) return sink_(kTableSystem, key, value);
     if (key.starts_with(kLeasePrefix)) return take_lease(key, value);
     if (key.starts_with(kUploadPrefix)) return take_upload(key, value);
     if (key.starts_with(kRequestPrefix)) return take_request(key, value);

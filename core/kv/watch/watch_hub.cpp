@@ -6,6 +6,8 @@
 
 #include <fmt/format.h>
 
+#include "kv/repair/damaged_reads.hpp"
+
 namespace kvstore::kv {
 
 struct Watcher {
@@ -19,11 +21,12 @@ struct Watcher {
   State state = State::kBehind;
   ChangePosition next;
   uint64_t credit = 0;
-  uint64_t lag_bytes = 0;  // undelivered changes that arrived without credit
-  uint64_t reported = 0;   // the listener knows that everything up to here was delivered
-  size_t index = 0;        // index in watchers_
-  bool follows = false;    // has been live
-  bool queued = false;     // is in behind_
+  uint64_t lag_bytes = 0;       // undelivered changes that arrived without credit
+  uint64_t reported = 0;        // the listener knows that everything up to here was delivered
+  size_t index = 0;             // index in watchers_
+  bool follows = false;         // has been live
+  bool has_met_damage = false;  // in its last read of the history
+  bool queued = false;          // is in behind_
 
   std::optional<uint64_t> requested;  // report progress when this revision is delivered
   bool awaits_live = false;           // is in awaiting_live_
@@ -160,7 +163,10 @@ Result<bool> WatchHub::step(uint64_t revision) {
   if (followers_ == 0) {
     live_ = std::max(live_, revision + 1);
   } else if (live_ <= revision) {
-    if (Status s = run_live(); !s.ok()) return s;
+    if (Status s = run_live(); !s.ok()) {
+      if (is_damage(s)) skip_live(revision);
+      return s;
+    }
     for (Watcher* watcher : std::exchange(awaiting_live_, {})) {
       watcher->awaits_live = false;
       serve_request(watcher);
@@ -221,6 +227,15 @@ Status WatchHub::run_live() {
   }
   deliver_collected();
   return status;
+}
+
+// The watchers read these revisions one by one, so that damage ends only those that need it.
+void WatchHub::skip_live(uint64_t revision) {
+  for (const auto& watcher : watchers_) {
+    if (watcher->state == Watcher::State::kLive)
+      fall_behind(watcher.get(), delivered_up_to(*watcher) + 1);
+  }
+  live_ = revision + 1;
 }
 
 // A change ends with the previous value.  That is read if a watcher wants it, or the key is cut
@@ -348,6 +363,10 @@ Status WatchHub::run_behind(Watcher* watcher) {
   watcher->queued = false;
   if (watcher->state != Watcher::State::kBehind) return Status();
   const auto retry = [&](Status status) {
+    if (is_damage(status) && std::exchange(watcher->has_met_damage, true)) {
+      end(watcher, {Code::kUnreachable, "the changes are damaged on this node"});
+      return status;
+    }
     watcher->queued = true;
     behind_.push_front(watcher);
     return status;
@@ -371,6 +390,7 @@ Status WatchHub::run_behind(Watcher* watcher) {
     return true;
   });
   if (read) {
+    watcher->has_met_damage = false;
     take_behind(watcher, *read, bytes);
     return Status();
   }

@@ -82,7 +82,7 @@ class WatchHub {
 
   // Does a bounded amount of work.  `revision` is the latest revision that a new view is guaranteed
   // to include.  Returns true if more work is ready.  Errors come from the store, and the step can
-  // be retried.
+  // be retried.  A watcher that meets damage twice ends with UNREACHABLE.
   Result<bool> step(uint64_t revision);
   void report_progress();
   // Calls on_progress() once, as soon as the watcher has received everything up to `revision`.  One
@@ -102,6 +102,7 @@ class WatchHub {
   };
 
   Status run_live();
+  void skip_live(uint64_t revision);
   Status collect(View& view, ChangePosition at, const Head& head, ChangeLoader* loader);
   void emit(Watcher* watcher, const ChangeView& change, uint64_t bytes);
   void fall_behind(Watcher* watcher, uint64_t revision);

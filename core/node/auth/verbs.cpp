@@ -4,9 +4,9 @@
 
 #include <kvstore/sdk/text/utf8.hpp>
 
+#include "node/arguments.hpp"
 #include "node/auth/documents.hpp"
 #include "node/json_bytes.hpp"
-#include "node/json_fields.hpp"
 #include "node/verb_table.hpp"
 
 namespace kvstore::node::auth {

@@ -8,8 +8,8 @@
 
 #include "kv/commands/validate.hpp"
 #include "kv/mirror/state.hpp"
+#include "node/arguments.hpp"
 #include "node/json_bytes.hpp"
-#include "node/json_fields.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -28,9 +28,9 @@ constexpr uint64_t kOrphanTtlMsMax = 60'000;
 
 // Returns the lease id argument.
 Result<uint64_t> required_id(const Control& control) {
-  JsonFields args(control.json);
-  const uint64_t id = args.number("id", 0);
-  if (!args.error().empty()) return invalid_argument(args.error());
+  Arguments args(control.json);
+  const uint64_t id = args.number("id").value_or(0);
+  if (Status s = args.first_error(); !s.ok()) return s;
   if (id == 0 || id > kv::kLeaseIdMax)
     return invalid_argument(fmt::format("'id' must be in 1..{}", kv::kLeaseIdMax));
   return id;
@@ -38,11 +38,12 @@ Result<uint64_t> required_id(const Control& control) {
 
 // Returns the key in the argument `name` or `name`_base64, or "" if there is none.
 Result<std::string> key_argument(const Control& control, const std::string& name) {
-  JsonFields args(control.json);
+  Arguments args(control.json);
   const std::string encoded = name + "_base64";
-  const std::string text = args.string(name.c_str(), "");
-  const std::optional<std::string> bytes = sdk::base64_decode(args.string(encoded.c_str(), ""));
-  if (!args.error().empty()) return invalid_argument(args.error());
+  const std::string text = args.text(name.c_str()).value_or("");
+  const std::optional<std::string> bytes =
+      sdk::base64_decode(args.text(encoded.c_str()).value_or(""));
+  if (Status s = args.first_error(); !s.ok()) return s;
   if (!bytes) return invalid_argument(fmt::format("'{}' is not valid base64", encoded));
   if (!text.empty() && !bytes->empty())
     return invalid_argument(fmt::format("use either '{}' or '{}'", name, encoded));
@@ -133,13 +134,13 @@ void Leases::on_end_answered(const std::vector<kv::LeaseRef>& due, raft::Term te
 }
 
 void Leases::grant(ControlPtr control) {
-  JsonFields args(control->json);
-  const uint64_t wanted = args.number("id", 0);
-  const uint64_t ttl_ms = args.number("ttl_ms", 0);
-  const bool shared = args.boolean("shared", false) && control->caller.user != 0 &&
+  Arguments args(control->json);
+  const uint64_t wanted = args.number("id").value_or(0);
+  const uint64_t ttl_ms = args.number("ttl_ms").value_or(0);
+  const bool shared = args.boolean("shared").value_or(false) && control->caller.user != 0 &&
                       ctx_.applied().feature_level >= kv::kSharedLeasesLevel;
-  Status valid =
-      args.error().empty() ? kv::validate_ttl(ttl_ms, kv::kLeaseTtlMsMax) : invalid(args.error());
+  Status valid = args.first_error();
+  if (valid.ok()) valid = kv::validate_ttl(ttl_ms, kv::kLeaseTtlMsMax);
   if (valid.ok() && wanted > kv::kLeaseIdMax)
     valid = invalid(fmt::format("'id' must be in 1..{}", kv::kLeaseIdMax));
   if (!valid.ok()) return reject(std::move(control), invalid_argument(valid.message()));
@@ -316,7 +317,8 @@ Status Leases::hide_unreadable(const Control& control, const LeaseClock::Lease& 
   const size_t hidden = std::erase_if(keys->keys, [&](const std::string& key) {
     return !ctx_.applied().rules->check_key(*user, kv::auth::kRead, key).ok();
   });
-  const bool may_hide = lease.owner != 0 && !JsonFields(control.json).boolean("all_keys", false);
+  const bool may_hide =
+      lease.owner != 0 && !Arguments(control.json).boolean("all_keys").value_or(false);
   if (hidden == 0 || may_hide) return Status();
   return {Code::kDenied, fmt::format("user '{}' has no read permission for a key of lease {}",
                                      user->name, lease.id)};
@@ -349,11 +351,11 @@ void Leases::renew(ControlPtr control) {
 }
 
 void Leases::serve_list(ControlPtr control) {
-  JsonFields args(control->json);
-  const uint64_t after = args.number("after", 0);
-  const uint64_t limit = args.number("limit", kListMax);
-  const bool wants_all = args.boolean("all", false);
-  if (!args.error().empty()) return reject(std::move(control), invalid_argument(args.error()));
+  Arguments args(control->json);
+  const uint64_t after = args.number("after").value_or(0);
+  const uint64_t limit = args.number("limit").value_or(kListMax);
+  const bool wants_all = args.boolean("all").value_or(false);
+  if (Status s = args.first_error(); !s.ok()) return reject(std::move(control), s);
   if (limit == 0 || limit > kListMax) {
     return reject(std::move(control),
                   invalid_argument(fmt::format("'limit' must be in 1..{}", kListMax)));

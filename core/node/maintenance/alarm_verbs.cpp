@@ -3,16 +3,16 @@
 #include <utility>
 
 #include "kv/records/alarms.hpp"
-#include "node/json_fields.hpp"
+#include "node/arguments.hpp"
 
 namespace kvstore::node {
 namespace {
 
 Result<kv::Alarm> parse_alarm(const Control& control) {
-  JsonFields args(control.json);
-  const std::string name = args.string("alarm");
-  const uint64_t member = args.number("member", 0);
-  if (!args.error().empty()) return invalid_argument(args.error());
+  Arguments args(control.json);
+  const std::string name = args.required_text("alarm");
+  const uint64_t member = args.number("member").value_or(0);
+  if (Status s = args.first_error(); !s.ok()) return s;
   for (const auto kind : {kv::Alarm::Kind::kNoSpace, kv::Alarm::Kind::kCorrupt}) {
     if (name == kv::alarm_name(kind)) return kv::Alarm{kind, member};
   }

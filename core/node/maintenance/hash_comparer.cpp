@@ -9,8 +9,8 @@
 #include <nlohmann/json.hpp>
 
 #include "base/log.hpp"
+#include "node/arguments.hpp"
 #include "node/json_bytes.hpp"
-#include "node/json_fields.hpp"
 
 namespace kvstore::node {
 
@@ -76,12 +76,12 @@ void HashComparer::finish_comparison(Comparison* comparison) {
   size_t unknown = 0;
   for (const auto& [name, outcome] : comparison->answers) {
     ordered_json entry{{"node_id", name}};
-    JsonFields answer(outcome.json);
-    const std::string hash = outcome.code == Code::kOk ? answer.string("hash") : "";
+    Arguments answer(outcome.json);
+    const std::string hash = outcome.code == Code::kOk ? answer.required_text("hash") : "";
     if (!hash.empty()) {
       entry["hash"] = hash;
-      entry["pairs"] = answer.number("pairs", 0);
-      entry["revision"] = answer.number("revision", 0);
+      entry["pairs"] = answer.number("pairs").value_or(0);
+      entry["revision"] = answer.number("revision").value_or(0);
       ++counts[hash];
     } else {
       ++unknown;

@@ -23,6 +23,7 @@ class HashComparer {
   void hash_at(ControlPtr control);
 
   void on_state_hash(const kv::StateHash& hash) { hashes_.add(hash); }
+  void on_hash_failed(uint64_t index) { hashes_.skip_to(index); }
   void expire(uint64_t now_ms) { hashes_.expire(now_ms); }
   // Stops waiting for hashes, so that a comparison does not delay a shutdown.
   void cancel_waits(const std::string& message);

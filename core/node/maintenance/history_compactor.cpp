@@ -8,7 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "kv/mirror/state.hpp"
-#include "node/json_fields.hpp"
+#include "node/arguments.hpp"
 #include "node/requests/quota.hpp"
 
 namespace kvstore::node {
@@ -20,12 +20,11 @@ constexpr uint64_t kWatchGraceMs = 5'000;
 
 // Returns the `revision` argument. If it is missing or invalid, fails the request and returns 0.
 uint64_t take_revision(Control* control) {
-  JsonFields args(control->json);
-  const uint64_t revision = args.number("revision", 0);
-  if (args.error().empty() && revision != 0) return revision;
-  control->fail(invalid_argument(args.error().empty()
-                                     ? "'revision' is required and must be a positive integer"
-                                     : args.error()));
+  Arguments args(control->json);
+  const uint64_t revision = args.number("revision").value_or(0);
+  if (revision != 0) return revision;
+  args.fail("'revision' is required and must be a positive integer");
+  control->fail(args.first_error());
   return 0;
 }
 

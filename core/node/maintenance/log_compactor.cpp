@@ -5,7 +5,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "node/json_fields.hpp"
+#include "node/arguments.hpp"
 
 namespace kvstore::node {
 
@@ -37,12 +37,18 @@ void LogCompactor::maybe_sync_state(uint64_t now_ms) {
 }
 
 void LogCompactor::sync_state(uint64_t now_ms) {
-  if (sync_running_) return;
+  // Without its files, a store would fail, and could no longer be read.
+  if (sync_running_ || !ctx_.integrity().lost_files.empty()) return;
   sync_running_ = true;
   last_sync_ms_ = now_ms;
   unsynced_bytes_ = 0;
   synced_index_ = ctx_.applied().index;
   ctx_.ports().state->sync();
+}
+
+void LogCompactor::drop_applied() {
+  unwanted_ = ctx_.raft().commit_index();
+  sync_state(ctx_.now_ms());
 }
 
 void LogCompactor::on_appended(const std::vector<raft::Entry>& entries) {
@@ -73,6 +79,7 @@ void LogCompactor::maybe_compact_log(uint64_t now_ms) {
 void LogCompactor::compact_log(bool keep_tail) {
   compacted_ms_ = ctx_.now_ms();
   if (ctx_.installing()) return;  // the log is about to be replaced
+  if (!ctx_.integrity().lost_files.empty()) return;
   // The sync report can arrive before the applied report for the same entries. Also, entries can be
   // applied before they are on the local disk, if a quorum of other nodes has them.
   raft::Index droppable =
@@ -82,6 +89,7 @@ void LogCompactor::compact_log(bool keep_tail) {
   const uint64_t data_bytes = ctx_.applied().stored_bytes + ctx_.applied().history_bytes;
   if (std::max(policy_.bytes_after({0}), data_bytes) > ctx_.options().whole_log_bytes_max)
     upto = std::max(upto, std::min(droppable, raft::Index{1}));
+  upto = std::max(upto, std::min(droppable, unwanted_));
   if (upto <= ctx_.raft().log().base().index) return;
   raft::LogId id{*ctx_.raft().log().term_at(upto), upto};
   ctx_.step(raft::LogCompacted{upto});
@@ -106,11 +114,8 @@ raft::Index LogCompactor::follow_peers() {
 }
 
 void LogCompactor::snapshot(ControlPtr control) {
-  const JsonFields args(control->json);
-  if (!args.error().empty()) {
-    control->fail(invalid_argument(args.error()));
-    return;
-  }
+  const Arguments args(control->json);
+  if (Status s = args.first_error(); !s.ok()) return control->fail(s);
   const auto term = ctx_.raft().log().term_at(ctx_.applied().index);
   if (ctx_.applied().index == raft::Index{0} || !term) {
     control->finish(Code::kUnreachable, "this node has no cluster state yet");

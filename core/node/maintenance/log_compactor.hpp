@@ -27,6 +27,9 @@ class LogCompactor {
   // Starts a sync, unless one is running.
   void sync_state(uint64_t now_ms);
 
+  // Syncs the state, and then drops the entries that are applied now, even if a peer needs them.
+  void drop_applied();
+
   void on_appended(const std::vector<raft::Entry>& entries);
   void on_applied() { unsynced_bytes_ += ctx_.applied().bytes; }
   void on_state_synced(raft::LogId durable);
@@ -55,6 +58,7 @@ class LogCompactor {
 
   raft::LogId state_durable_;
   raft::Index synced_index_;  // applied when the last sync started
+  raft::Index unwanted_;      // see drop_applied()
   bool sync_running_ = false;
   uint64_t last_sync_ms_ = 0;
   uint64_t unsynced_bytes_ = 0;

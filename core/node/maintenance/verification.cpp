@@ -9,8 +9,8 @@
 #include <nlohmann/json.hpp>
 
 #include "base/log.hpp"
+#include "node/arguments.hpp"
 #include "node/json_bytes.hpp"
-#include "node/json_fields.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -24,9 +24,9 @@ constexpr uint64_t kRequestTimeoutMs = 5'000;
 // Limit on the delay after a start, and after a pass that found a difference or missed a member.
 constexpr uint64_t kPassDelayMsMax = 3'600'000;
 
-std::optional<kv::Checkpoint> next_part_of(JsonFields& response) {
-  const std::optional<std::string> key = sdk::base64_decode(response.string("next_key", ""));
-  const uint64_t table = response.number("next_table", kv::kTableCount);
+std::optional<kv::Checkpoint> next_part_of(Arguments& response) {
+  const std::optional<std::string> key = sdk::base64_decode(response.text("next_key").value_or(""));
+  const uint64_t table = response.number("next_table").value_or(kv::kTableCount);
   if (!key || table >= kv::kTableCount) return std::nullopt;
   return kv::Checkpoint{kVerifiedPartBytes, static_cast<uint32_t>(table), *key};
 }
@@ -42,6 +42,12 @@ Verification::Verification(Context& ctx, Proposer& proposer, Forwarder& forwarde
   hashes_.skip_to(ctx.applied().index.value);
 }
 
+void Verification::resume() {
+  std::string& problem = ctx_.integrity().problem;
+  if (ctx_.options().verify_interval_ms == 0) problem.clear();  // nothing would ever settle it
+  if (!problem.empty()) next_pass_ms_ = std::min(next_pass_ms_, ctx_.now_ms() + kRequestTimeoutMs);
+}
+
 // ---- Every member
 
 void Verification::on_part_hash(const kv::StateHash& hash) {
@@ -54,18 +60,18 @@ void Verification::on_state_replaced() {
 }
 
 void Verification::part_hash(ControlPtr control) {
-  const uint64_t index = JsonFields(control->json).number("index", 0);
+  const uint64_t index = Arguments(control->json).number("index").value_or(0);
   hashes_.wait(index, std::move(control));
 }
 
 void Verification::take_result(ControlPtr control) {
-  JsonFields result(control->json);
-  const std::string problem = result.string("problem", "");
-  const bool is_outvoted = result.boolean("is_outvoted", false);
-  const bool is_incomplete = result.boolean("is_incomplete", false);
+  Arguments result(control->json);
+  const std::string problem = result.text("problem").value_or("");
+  const bool is_outvoted = result.boolean("is_outvoted").value_or(false);
+  const bool is_incomplete = result.boolean("is_incomplete").value_or(false);
   // As a problem of this member, it would block the repair of the one that has left the pass.
-  const bool has_open_dispute = result.boolean("has_open_dispute", false);
-  if (result.number("unanimous_from", 0) > copied_at_.value) copied_at_ = {};
+  const bool has_open_dispute = result.boolean("has_open_dispute").value_or(false);
+  if (result.number("unanimous_from").value_or(0) > copied_at_.value) copied_at_ = {};
   control->finish(Code::kOk, {}, "{}");
   const uint64_t interval_ms = ctx_.options().verify_interval_ms;
   const bool is_settled = problem.empty() && !is_incomplete;
@@ -75,7 +81,7 @@ void Verification::take_result(ControlPtr control) {
   if (problem.empty() && !has_open_dispute)
     integrity.verified_time_ms = ctx_.ports().clock->wall_ms();
   integrity.problem = problem;
-  if (is_outvoted && interval_ms != 0) return stop_(corrupt(problem));
+  if (is_outvoted && interval_ms != 0) return stop_({Code::kCorrupt, problem, Reason::kUnfit});
   if (!problem.empty()) KVS_LOG(kError, "node", "{}", problem);
 }
 
@@ -125,7 +131,8 @@ bool Verification::responds(raft::NodeId member) const {
          });
 }
 
-// A member stops if it finds damage.  That can wait until an absent or joining voter is there.
+// An outvoted member stops, and so does a damaged one of an earlier release.  That can wait until
+// an absent or joining voter is there.
 bool Verification::would_risk_quorum() const {
   const raft::Configuration& configuration = ctx_.raft().configuration();
   size_t working = 0, expected = ctx_.supervisor().awaits_voter() ? 1 : 0;
@@ -169,11 +176,11 @@ void Verification::ask_for_hash(const PassPtr& pass, raft::NodeId id) {
   const auto on_response = [this, pass, id](ControlOutcome&& outcome) {
     const bool may_come = outcome.code == Code::kTimeout || outcome.code == Code::kIndeterminate;
     if (may_come && ctx_.now_ms() < pass->deadline_ms) return pass->unanswered.push_back(id);
-    JsonFields response(outcome.json);
+    Arguments response(outcome.json);
     Member& member = pass->members.at(id);
-    member.hash = response.string("hash", "");
+    member.hash = response.text("hash").value_or("");
     member.next_part = next_part_of(response);
-    member.may_be_copy |= response.boolean("may_be_copy", false);
+    member.may_be_copy |= response.boolean("may_be_copy").value_or(false);
     if (--pass->outstanding == 0 && pass == pass_) end_part();
   };
   ask(id, kPartHashVerb, text_of(nlohmann::json{{"index", pass->index}}), on_response);

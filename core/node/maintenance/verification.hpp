@@ -2,7 +2,7 @@
 //
 // A *pass* covers the whole state in small parts, so that no view stays open for long.  For each
 // part, the leader appends a Checkpoint and collects the hashes.  Reading a part also checks its
-// checksums, and a member that finds damage stops without this class.
+// checksums, and a member that finds damage leaves the pass; see DamageControl.
 //
 // A snapshot copies the faults of its source.  So a member that may have installed one outvotes
 // no other until it has taken part in a pass in which all voters agreed.
@@ -36,6 +36,9 @@ class Verification {
 
   void tick(uint64_t now_ms);
   void on_part_hash(const kv::StateHash& hash);
+  void on_hash_failed(uint64_t index) { hashes_.skip_to(index); }
+  // Call it at the start.  A difference that was found before is checked again soon.
+  void resume();
   void on_state_replaced();
   void part_hash(ControlPtr control);
   void take_result(ControlPtr control);

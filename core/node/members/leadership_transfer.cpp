@@ -6,16 +6,16 @@
 
 #include <nlohmann/json.hpp>
 
-#include "node/json_fields.hpp"
+#include "node/arguments.hpp"
 
 namespace kvstore::node {
 
 using nlohmann::json;
 
 void LeadershipTransfer::transfer(ControlPtr control) {
-  JsonFields args(control->json);
-  std::string name = args.string("node_id");
-  if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
+  Arguments args(control->json);
+  std::string name = args.required_text("node_id");
+  if (Status s = args.first_error(); !s.ok()) return control->fail(s);
   const MemberInfo* target = ctx_.membership().find_name(name);
   if (target == nullptr || !ctx_.raft().configuration().is_voter(target->id)) {
     control->fail({Code::kNotFound, "'" + name + "' is not a voter", Reason::kNotAMember});

@@ -8,7 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/log.hpp"
-#include "node/json_fields.hpp"
+#include "node/arguments.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -33,8 +33,8 @@ void LevelRaiser::maybe_raise() {
 }
 
 void LevelRaiser::raise(ControlPtr control) {
-  const JsonFields args(control->json);
-  if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
+  const Arguments args(control->json);
+  if (Status s = args.first_error(); !s.ok()) return control->fail(s);
   const uint32_t previous = ctx_.applied().feature_level;
   const uint32_t level = std::ranges::max(check_.members(), {}, &MemberLevel::level_max).level_max;
   const std::string response =

@@ -11,7 +11,7 @@ namespace {
 
 // Parses the prefix and, if `has_quota`, the limits.
 Result<kv::NamespaceChange> parse_namespace(const Control& control, bool has_quota) {
-  auth::Arguments arguments(control.json);
+  Arguments arguments(control.json);
   kv::NamespaceChange change;
   const std::optional<std::string> prefix = arguments.bytes("prefix");
   if (!prefix) arguments.fail("'prefix' or 'prefix_base64' is required");
@@ -85,7 +85,7 @@ void NamespaceVerbs::get(ControlPtr control) {
 }
 
 void NamespaceVerbs::list(ControlPtr control) {
-  if (Status s = auth::Arguments(control->json).finish(); !s.ok()) return control->fail(s);
+  if (Status s = Arguments(control->json).finish(); !s.ok()) return control->fail(s);
   read(std::move(control), [](Control* call, const auto& all) {
     auth::Document out{{"namespaces", auth::Document::array()}};
     for (const kv::Namespace& space : all) out["namespaces"].push_back(namespace_document(space));

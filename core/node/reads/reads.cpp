@@ -4,7 +4,7 @@
 
 #include <fmt/format.h>
 
-#include "node/json_fields.hpp"
+#include "node/arguments.hpp"
 
 namespace kvstore::node {
 
@@ -90,10 +90,10 @@ void Reads::on_received(const raft::Message& message) {
 }
 
 uint64_t Reads::on_poll(const Control& poll) {
-  JsonFields fields(poll.json);
-  const uint64_t token = fields.number("token", 0);
-  const raft::Index changed{fields.number("changed_index", 0)};
-  if (fields.error().empty() && fields.has("changed_index"))
+  Arguments fields(poll.json);
+  const uint64_t token = fields.number("token").value_or(0);
+  const raft::Index changed{fields.number("changed_index").value_or(0)};
+  if (fields.first_error().ok() && fields.has("changed_index"))
     freshness_.on_heartbeat_token(token, changed, ctx_.now_ms());
   return freshness_.token(ctx_.now_ms());
 }

@@ -30,6 +30,10 @@ Proposer::Proposer(Context& ctx, const LevelCheck& level, DiskReserve& reserve,
 // 4. The quota, so that a write that waits for the backlog raises no alarm.
 // 5. The copies.  This step computes log indexes, so it must see the alarm of step 4.
 bool Proposer::admit(std::vector<ProposalPtr>* proposals) {
+  if (const std::string& lost = ctx_.integrity().lost_files; !lost.empty()) {
+    for (const ProposalPtr& proposal : std::exchange(*proposals, {}))
+      proposal->fail(Code::kUnreachable, "the leader accepts no writes: " + lost, Committed::kNo);
+  }
   fail_expired(proposals, ctx_.now_ms());
   std::vector<ProposalPtr> deferred;
   level_.refuse_unsupported(proposals, may_be_raising() ? &deferred : nullptr);

@@ -43,7 +43,7 @@ void Health::check(ControlPtr control) const {
     const std::string& why = name == missing.check ? missing.why : problem;
     checks[name] = {{"ok", why.empty()}, {"message", why.empty() ? fine : why}};
   };
-  report("storage", ctx_.failed() ? ctx_.failure().message() : "");
+  report("storage", ctx_.failed() ? ctx_.failure().message() : ctx_.integrity().lost_files);
   report("cluster", "");  // the supervisor may fail these two
   report("bootstrap", "");
   const bool member =
@@ -61,15 +61,15 @@ void Health::check(ControlPtr control) const {
   report("space", reserve_.space_low() ? reserve_.shortage() : no_space);
   // A node that is low on space still serves reads and deletes, so it stays ready.
   checks["space"]["required"] = false;
-  if (const std::string corrupt = alarm_message(ctx_.applied().alarms, kv::Alarm::Kind::kCorrupt);
-      !corrupt.empty()) {
-    report("corruption", corrupt);
-    checks["corruption"]["required"] = false;
-  }
-  if (!ctx_.integrity().problem.empty()) {
-    report("integrity", ctx_.integrity().problem);
-    checks["integrity"]["required"] = false;
-  }
+  const auto warn = [&](const std::string& name, const std::string& problem) {
+    if (problem.empty()) return;
+    report(name, problem);
+    checks[name]["required"] = false;
+  };
+  warn("corruption", alarm_message(ctx_.applied().alarms, kv::Alarm::Kind::kCorrupt));
+  warn("integrity", ctx_.integrity().problem);
+  warn("damage", ctx_.integrity().damage);
+  if (ctx_.integrity().is_mending) report("repair", "it is copying its damaged state");
   if (ctx_.options().certificate_problem) {
     report("certificate", ctx_.options().certificate_problem());
     checks["certificate"]["required"] = false;
@@ -162,7 +162,7 @@ std::string Health::missing_quorum() const {
            (!asks || now_ms - peer->heard_ms < kSilentRetries * ctx_.options().read_retry_ms);
   };
   size_t reached = 0;
-  std::set<std::string> silent, outdated;
+  std::set<std::string> silent, outdated, damaged;
   for (const raft::Member& member : configuration.members) {
     if (!member.voter) continue;
     const MemberInfo* info = ctx_.membership().find(member.id);
@@ -173,7 +173,7 @@ std::string Health::missing_quorum() const {
     } else if (member.id == ctx_.identity().id || takes_part(peer)) {
       ++reached;
     } else {
-      silent.insert(name);
+      (ctx_.supervisor().awaits_repair(member.id) ? damaged : silent).insert(name);
     }
   }
   // A node that has just joined knows no voters yet.
@@ -182,8 +182,10 @@ std::string Health::missing_quorum() const {
   if (!outdated.empty())
     text += fmt::format("; not counting {} (restored from an old copy of the disk)",
                         fmt::join(outdated, ", "));
-  if (!silent.empty())
-    text += fmt::format("; no response from {}. Restart them", fmt::join(silent, ", "));
+  if (!damaged.empty())
+    text += fmt::format("; damaged, and waiting for a majority: {}", fmt::join(damaged, ", "));
+  if (silent.empty()) return text + ". Follow " + ctx_.supervisor().advice().lost_quorum;
+  text += fmt::format("; no response from {}. Restart them", fmt::join(silent, ", "));
   return text + ". If their disks are lost, follow " + ctx_.supervisor().advice().lost_quorum;
 }
 

@@ -9,8 +9,10 @@
 #include <utility>
 #include <vector>
 
+#include <kvstore/sdk/text/json.hpp>
+
+#include "node/arguments.hpp"
 #include "node/json_bytes.hpp"
-#include "node/json_fields.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -103,14 +105,14 @@ struct LoadSurvey::Inquiry {
 };
 
 void LoadSurvey::own(ControlPtr control) const {
-  const std::string sort = JsonFields(control->json).string("sort", "");
+  const std::string sort = Arguments(control->json).text("sort").value_or("");
   control->finish(Code::kOk, {}, ctx_.options().report_load(sort));
 }
 
 void LoadSurvey::top(ControlPtr control) {
-  JsonFields args(control->json);
-  const std::string sort = args.string("sort", "bytes");
-  if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
+  Arguments args(control->json);
+  const std::string sort = args.text("sort").value_or("bytes");
+  if (Status s = args.first_error(); !s.ok()) return control->fail(s);
   if (sort != "time" && sort != "calls" && sort != "bytes")
     return control->fail(invalid_argument("'sort' must be time, calls or bytes"));
   const uint64_t now_ms = ctx_.now_ms();

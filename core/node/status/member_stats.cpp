@@ -3,7 +3,7 @@
 #include <memory>
 #include <utility>
 
-#include "node/json_fields.hpp"
+#include "node/arguments.hpp"
 
 namespace kvstore::node {
 
@@ -22,9 +22,9 @@ void MemberStats::own(ControlPtr control) const {
 }
 
 void MemberStats::get(ControlPtr control) {
-  JsonFields args(control->json);
-  const std::string name = args.string("node_id");
-  if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
+  Arguments args(control->json);
+  const std::string name = args.required_text("node_id");
+  if (Status s = args.first_error(); !s.ok()) return control->fail(s);
   const MemberInfo* member = ctx_.membership().find_name(name);
   if (member == nullptr) return control->fail(not_a_member(name));
   const uint64_t deadline_ms = control->deadline_ms;

@@ -11,8 +11,8 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "node/arguments.hpp"
 #include "node/json_bytes.hpp"
-#include "node/json_fields.hpp"
 #include "node/members/obstacle.hpp"
 #include "node/requests/level_check.hpp"
 
@@ -123,11 +123,11 @@ struct StatusReport::Inquiry {
 };
 
 void StatusReport::cluster_status(ControlPtr control) {
-  JsonFields args(control->json);
-  const bool local = args.boolean("local", false);
-  const bool with_health = args.boolean("health", false);
-  const bool with_maintenance = args.boolean("maintenance", false);
-  if (!args.error().empty()) return control->fail(invalid_argument(args.error()));
+  Arguments args(control->json);
+  const bool local = args.boolean("local").value_or(false);
+  const bool with_health = args.boolean("health").value_or(false);
+  const bool with_maintenance = args.boolean("maintenance").value_or(false);
+  if (Status s = args.first_error(); !s.ok()) return control->fail(s);
   if (local && with_health)
     return control->fail(invalid_argument("'health' asks other nodes: omit 'local'"));
   const auto inquiry = std::make_shared<Inquiry>();
@@ -242,7 +242,7 @@ std::string StatusReport::status_json(const Inquiry& inquiry) const {
   }
   out["members"] = std::move(members);
   out["source"] = from_leader ? "leader" : "local";
-  if (!ctx_.integrity().problem.empty()) out["problem"] = ctx_.integrity().problem;
+  if (!ctx_.integrity().worst().empty()) out["problem"] = ctx_.integrity().worst();
   if (const std::string why = health_.missing_leader().why; !why.empty()) out["problem"] = why;
   return text_of(out);
 }

@@ -5,25 +5,25 @@
 #include <unistd.h>
 
 #include "base/log.hpp"
+#include "data_dir/durable_file.hpp"
+#include "data_dir/layout.hpp"
 #include "node/auth/verbs.hpp"
 #include "runtime/auth/auth_verbs.hpp"
-#include "data_dir/durable_file.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
 
-constexpr const char* kCatchingUpFile = "CATCHING_UP";
 constexpr uint64_t kStartupRetryMs = 100;
 
 }  // namespace
 
 Status mark_catching_up(const std::string& data_dir) {
-  return write_durable_file(data_dir, kCatchingUpFile,
+  return write_durable_file(data_dir, layout::kCatchingUp,
                             "This node is new. It removes this file once it is up to date.\n");
 }
 
 bool is_marked_catching_up(const std::string& data_dir) {
-  return access((data_dir + '/' + kCatchingUpFile).c_str(), F_OK) == 0 || errno != ENOENT;
+  return !layout::lacks(data_dir, layout::kCatchingUp);
 }
 
 void AuthStartup::after_round(const Node& node) {
@@ -52,7 +52,7 @@ void AuthStartup::remove_mark_when_safe(const Node& node) {
   if (node.state_durable().index.value < *safe_index_) return;
   marked_ = false;
   // A file that reappears after a power failure does no harm, so the directory is not synced.
-  gate_->post([path = data_dir_ + '/' + kCatchingUpFile] {
+  gate_->post([path = data_dir_ + '/' + layout::kCatchingUp] {
     if (unlink(path.c_str()) != 0) KVS_LOG(kWarn, "auth", "{}", io_error("remove", path).message());
   });
 }

@@ -13,8 +13,8 @@
 #include "base/log.hpp"
 #include "kv/commands/command_codec.hpp"
 #include "kv/commands/validate.hpp"
+#include "node/arguments.hpp"
 #include "node/auth/verbs.hpp"
-#include "node/json_fields.hpp"
 #include "runtime/auth/tokens.hpp"
 #include "seal/sha256.hpp"
 
@@ -68,13 +68,11 @@ void log_revoked_keys(const std::string& response_json) {
 }  // namespace
 
 Result<std::string> login_credential(const std::string& json) {
-  JsonFields arguments(json);
-  const std::string user = arguments.string("user");
-  const std::string password = arguments.string("password", "");
-  if (!arguments.error().empty()) return invalid_argument(arguments.error());
+  Arguments arguments(json);
+  const std::string user = arguments.required_text("user");
+  const std::string password = arguments.text("password").value_or("");
+  if (Status s = arguments.finish(); !s.ok()) return s;
   if (!arguments.has("password")) return invalid_argument("'password' is required");
-  if (nlohmann::json::parse(json).size() != 2)
-    return invalid_argument("the only fields of auth.login are 'user' and 'password'");
   // No user has a colon in the name, and an empty name always fails.
   return basic_credential(user.find(':') == std::string::npos ? user : "", password);
 }

@@ -10,9 +10,10 @@
 #include <sys/stat.h>
 
 #include "base/log.hpp"
+#include "data_dir/damage_mark.hpp"
+#include "data_dir/layout.hpp"
 #include "runtime/conversion/staged_stores.hpp"
 #include "runtime/conversion/store_copy.hpp"
-#include "runtime/disk/ballast.hpp"
 #include "runtime/disk/disk_monitor.hpp"
 #include "runtime/disk/holdings_file.hpp"
 #include "runtime/keyspaces/hosted_replica.hpp"
@@ -51,17 +52,17 @@ dev_t device_of(const std::string& path) {
 }  // namespace
 
 ReplicaOptions with_old_plugins(const ProcessOptions& options) {
-  ReplicaOptions old = static_cast<const ReplicaOptions&>(options);
-  old.log = options.old_log.value_or(options.log);
-  old.state = options.old_state.value_or(options.state);
+  ReplicaOptions old = options.replica;
+  old.log = options.old_log.value_or(options.replica.log);
+  old.state = options.old_state.value_or(options.replica.state);
   return old;
 }
 
 Conversion::Conversion(const ProcessOptions& options, const KeyringFile& keys, IdentityFile* node)
     : options_(options), keys_(keys), node_(node), home_(with_old_plugins(options)) {
   // Otherwise, an unfinished copy would count as committed.
-  KVS_ASSERT(!options.old_log || options.log.id != node->log_plugin);
-  KVS_ASSERT(!options.old_state || options.state.id != node->state_plugin);
+  KVS_ASSERT(!options.old_log || options.replica.log.id != node->log_plugin);
+  KVS_ASSERT(!options.old_state || options.replica.state.id != node->state_plugin);
 }
 
 // ---- Checking
@@ -73,7 +74,6 @@ Status Conversion::check() {
 }
 
 Status Conversion::find_replicas() {
-  if (node_->former_id) return invalid("its repair has not finished");
   const Result<ReplicaFiles> files =
       read_replica_files(home_.data_dir, node_->id, keys_.keyring(), node_->has_hosted);
   if (!files) return files.status();
@@ -101,7 +101,7 @@ Status Conversion::find_replicas() {
 Status Conversion::check_stores() const {
   std::error_code absent;
   const uint64_t ballast =
-      std::filesystem::file_size(home_.data_dir + '/' + Ballast::kFileName, absent);
+      std::filesystem::file_size(layout::path(home_.data_dir, layout::kBallast), absent);
   std::map<dev_t, uint64_t> released{{device_of(home_.data_dir), absent ? 0 : ballast}}, needed;
   const auto add = [&needed](const std::string& store) {
     needed[device_of(store)] += used_bytes_of(store);
@@ -110,8 +110,9 @@ Status Conversion::check_stores() const {
   for (const auto& [id, replica] : replicas_) {
     Status status = read_holdings(replica.data_dir).status();
     if (status.ok()) status = StoreOpener().claim(replica, /*is_fresh=*/false, /*restores=*/false);
-    if (status.ok() && options_.old_log) status = add(replica.data_dir + "/log");
-    if (status.ok() && options_.old_state) status = add(replica.data_dir + "/state");
+    if (status.ok() && options_.old_log) status = add(layout::path(replica.data_dir, layout::kLog));
+    if (status.ok() && options_.old_state)
+      status = add(layout::path(replica.data_dir, layout::kState));
     if (!status.ok()) return in_keyspace(replica.keyspace, status);
   }
   for (const auto& [id, replica] : replicas_) {
@@ -119,7 +120,8 @@ Status Conversion::check_stores() const {
     if (Status s = check_space(replica.data_dir, needed[disk], released[disk]); !s.ok()) return s;
   }
   if (Status s = has_journal_ ? SharedLog::check(home_) : Status(); !s.ok()) return s;
-  return options_.old_log ? check_replaceable(home_.data_dir + "/journal") : Status();
+  return options_.old_log ? check_replaceable(layout::path(home_.data_dir, layout::kJournal))
+                          : Status();
 }
 
 Status Conversion::check_space(const std::string& folder, uint64_t needed_bytes,
@@ -137,7 +139,8 @@ Status Conversion::check_space(const std::string& folder, uint64_t needed_bytes,
 }
 
 Status Conversion::failure(const Status& why) const {
-  return {why.code() == Code::kCorrupt ? Code::kIo : why.code(),
+  if (is_damaged_store(why)) return why;
+  return {why.code(),
           fmt::format("cannot convert {}: {}. The log is still in {}, and the state in {}. "
                       "Each start tries again, unless you configure these plugins",
                       home_.data_dir, why.message(), home_.log.id, home_.state.id)};
@@ -151,8 +154,8 @@ Status Conversion::run() {
       KVS_LOG(kWarn, "storage", "{}; the next start tries again", s.message());
     return failure(staged);
   }
-  node_->log_plugin = options_.log.id;
-  node_->state_plugin = options_.state.id;
+  node_->log_plugin = options_.replica.log.id;
+  node_->state_plugin = options_.replica.state.id;
   // After an error, either version of node.json may be on the disk.  Both sets of stores must stay.
   if (Status s = write_identity(home_.data_dir, *node_); !s.ok()) return s;
   if (Status s = settle_staged_stores(home_.data_dir, *node_, keys_.keyring()); !s.ok()) return s;
@@ -179,30 +182,29 @@ Status Conversion::stage_all() {
             replicas_.size());
     reported_ms_ = clock_.now_ms();
     Status status = empties_journal && id ? repeat_journal(&journal, id) : Status();
-    if (status.ok() && options_.old_log) status = stage<plugin::LogStore>(replica, "log");
-    if (status.ok() && options_.old_state) status = stage<plugin::StateStore>(replica, "state");
+    if (status.ok() && options_.old_log) status = stage<plugin::LogStore>(replica, layout::kLog);
+    if (status.ok() && options_.old_state)
+      status = stage<plugin::StateStore>(replica, layout::kState);
     if (status.ok()) status = mark_verified(replica.data_dir, node_->id);
+    // The replica then checks itself when it starts.
+    if (is_damaged_store(status)) (void)write_suspicion(replica.data_dir, {status.message(), {}});
     if (!status.ok()) return in_keyspace(replica.keyspace, status);
   }
   return Status();
 }
 
-// Gives the old log the writes that only the journal has, as any start does.
 Status Conversion::repeat_journal(SharedLog* journal, raft::NodeId replica) const {
   SingleStore<plugin::LogStore> old;
   if (Status s = old.open(replicas_.at(replica), keys_, /*creates=*/false); !s.ok()) return s;
-  LogWriter::Log log{replica, StoredLog(&old.store), nullptr};
-  Status repeated = journal->writer()->add(&log);
-  journal->writer()->remove(&log);
-  return repeated;
+  return journal->repeat(replica, &old.store);
 }
 
 template <typename Store>
 Status Conversion::stage(const ReplicaOptions& from, const char* role) {
   ReplicaOptions to = from;
   to.data_dir = staging_folder(from.data_dir) + "/new";
-  to.log = options_.log;
-  to.state = options_.state;
+  to.log = options_.replica.log;
+  to.state = options_.replica.state;
   const auto progress = [&](const char* doing) {
     step_bytes_ = 0;
     const std::string step = fmt::format("{} the {} of '{}'", doing, role, from.keyspace);
@@ -230,9 +232,10 @@ Status Conversion::stage(const ReplicaOptions& from, const char* role) {
                        fmt::format("the new plugin has not kept an exact copy of the {}", role));
   SingleStore<Store> kept;
   if (Status s = kept.open(to, keys_, /*creates=*/false); !s.ok())
-    return s.code() == Code::kNotFound ? differs : s;
+    return is_damaged_store(s) ? differs : s;
   const Result<uint64_t> found = hash_store(&kept.store, progress("verifying"));
-  return !found || *found == *expected ? found.status() : differs;
+  return is_damaged_store(found.status()) || (found && *found != *expected) ? differs
+                                                                            : found.status();
 }
 
 Status Conversion::advance(uint64_t bytes, const std::string& step, const std::string& folder) {

@@ -15,7 +15,7 @@ namespace kvstore::node::runtime {
 ReplicaOptions with_old_plugins(const ProcessOptions& options);
 
 // Lifecycle: check(), then run(), while the directory is locked and no store is open.
-// Errors: never CORRUPT, for which an operator would empty the directory.
+// Errors: is_damaged_store() holds only if an old store is damaged.
 class Conversion {
  public:
   // The arguments must outlive this object.

@@ -7,12 +7,15 @@
 #include <unistd.h>
 
 #include "base/log.hpp"
+#include "data_dir/layout.hpp"
 #include "node/requests/disk_reserve.hpp"
 
 namespace kvstore::node::runtime {
 
 Ballast::Ballast(const std::string& data_dir, uint64_t reserve_bytes)
-    : path_(data_dir + "/" + kFileName), reserve_bytes_(reserve_bytes), bytes_(reserve_bytes / 2) {}
+    : path_(layout::path(data_dir, layout::kBallast)),
+      reserve_bytes_(reserve_bytes),
+      bytes_(reserve_bytes / 2) {}
 
 void Ballast::release() {
   ::unlink(path_.c_str());

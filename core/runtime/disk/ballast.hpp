@@ -11,8 +11,6 @@ namespace kvstore::node::runtime {
 // Not thread-safe.
 class Ballast {
  public:
-  static constexpr const char* kFileName = "ballast";
-
   // The ballast is half of `reserve_bytes` (limits.disk_reserve_bytes); 0 disables it.
   Ballast(const std::string& data_dir, uint64_t reserve_bytes);
 

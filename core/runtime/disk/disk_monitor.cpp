@@ -54,16 +54,17 @@ void DiskMonitor::start(std::vector<std::string> paths,
         pthread_setname_np(pthread_self(), "kvs-disk");
         std::mutex mutex;
         std::condition_variable_any wake;
-        DiskUse use;
+        DiskUse use{UINT64_MAX, {}};
         use.used_bytes.resize(paths.size());
         for (uint64_t round = 0; !stop.stop_requested(); ++round) {
-          use.free_bytes = UINT64_MAX;
+          const uint64_t last_free_bytes = std::exchange(use.free_bytes, UINT64_MAX);
           for (size_t i = 0; i < paths.size(); ++i) {
             if (Result<uint64_t> here = free_bytes_of(paths[i])) {
               use.free_bytes = std::min(use.free_bytes, *here);
             }
             if (round % kRoundsPerWalk == 0) use.used_bytes[i] = used_bytes_of(paths[i]);
           }
+          if (use.free_bytes == UINT64_MAX) use.free_bytes = last_free_bytes;
           if (use.free_bytes != UINT64_MAX) report(use);
           std::unique_lock lock(mutex);
           wake.wait_for(lock, stop, std::chrono::milliseconds(kIntervalMs), [] { return false; });

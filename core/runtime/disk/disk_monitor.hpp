@@ -26,7 +26,7 @@ struct DiskUse {
 };
 
 // Reports at startup and then every kIntervalMs. Uses its own thread, because statvfs blocks while
-// a disk hangs. Paths for which statvfs fails are skipped; if all fail, nothing is reported. Disk
+// a disk hangs. Paths for which statvfs fails are skipped; if all fail, the last space counts. Disk
 // usage is refreshed every kRoundsPerWalk reports.
 class DiskMonitor {
  public:

@@ -10,18 +10,14 @@
 
 #include "base/log.hpp"
 #include "data_dir/durable_file.hpp"
-#include "wire/etcd_guard.hpp"
-#include "wire/snapshot_file.hpp"
+#include "data_dir/layout.hpp"
 
 namespace kvstore::node::runtime {
 
 Status check_not_of_etcd(const std::string& data_dir, bool allows_both) {
-  const auto has = [&](const char* name) {
-    std::error_code ignored;
-    return std::filesystem::exists(std::filesystem::path(data_dir) / name, ignored);
-  };
-  if (!has("member/snap") && !has("member/wal")) return Status();
-  if (!has("node.json") && !has(wire::kRestoreFileName)) {
+  const auto has = [&](const char* name) { return layout::has(data_dir, name); };
+  if (!has(layout::kEtcdSnapshots) && !has(layout::kEtcdLog)) return Status();
+  if (!has(layout::kIdentity) && !has(layout::kRestoreSnapshot)) {
     return {Code::kIncompatible,
             fmt::format("{0} is a data directory of etcd, and was left unchanged. To migrate it, "
                         "run 'etcdctl snapshot save FILE' once, and stop all members. On each, "
@@ -39,10 +35,11 @@ Status check_not_of_etcd(const std::string& data_dir, bool allows_both) {
 }
 
 Status set_etcd_folder_aside(const std::string& data_dir) {
-  const std::string folder = data_dir + '/' + wire::kEtcdGuardName;
+  const std::string folder = layout::path(data_dir, layout::kEtcdFolder);
   std::error_code ignored;
   if (!std::filesystem::is_directory(folder, ignored)) return Status();
-  const File database(::open((folder + "/snap/db").c_str(), O_RDONLY | O_CLOEXEC));
+  const File database(
+      ::open(layout::path(data_dir, layout::kEtcdDatabase).c_str(), O_RDONLY | O_CLOEXEC));
   if (database.fd >= 0 && ::flock(database.fd, LOCK_SH | LOCK_NB) != 0)
     return {Code::kBusy, fmt::format("etcd is using {}: stop it first", folder)};
   std::string aside;
@@ -54,14 +51,14 @@ Status set_etcd_folder_aside(const std::string& data_dir) {
 }
 
 void keep_etcd_out(const std::string& data_dir) {
-  const std::string path = data_dir + '/' + wire::kEtcdGuardName;
+  const std::string path = layout::path(data_dir, layout::kEtcdFolder);
   std::error_code ignored;
   if (std::filesystem::is_regular_file(path, ignored)) return;
   ::rmdir(path.c_str());  // succeeds only if it is empty
   const Status status =
       std::filesystem::exists(path, ignored)
           ? Status(Code::kConflict, path + " exists; set_etcd_data_aside renames it")
-          : write_durable_file(data_dir, wire::kEtcdGuardName, wire::kEtcdGuardText);
+          : write_durable_file(data_dir, layout::kEtcdFolder, layout::kEtcdGuardText);
   if (!status.ok())
     KVS_LOG(kWarn, "server", "etcd could start on this data directory: {}", status.message());
 }

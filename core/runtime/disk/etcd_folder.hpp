@@ -14,7 +14,7 @@ Status check_not_of_etcd(const std::string& data_dir, bool allows_both);
 // Renames etcd's folder, if there is one.  BUSY while etcd is using it.
 Status set_etcd_folder_aside(const std::string& data_dir);
 
-// Writes wire::kEtcdGuardName unless etcd's folder is there.  A failure is only logged, because a
+// Writes layout::kEtcdFolder unless etcd's folder is there.  A failure is only logged, because a
 // node must start on a full disk.
 void keep_etcd_out(const std::string& data_dir);
 

@@ -13,11 +13,11 @@
 #include "base/crc32c.hpp"
 #include "base/log.hpp"
 #include "data_dir/durable_file.hpp"
+#include "data_dir/layout.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
 
-constexpr const char* kName = "acknowledged.json";
 constexpr const char* kChecksumKey = "crc32c";
 constexpr const char* kFormatKey = "format";  // absent: 1
 constexpr uint64_t kHoldingsFormat = 1;
@@ -30,7 +30,7 @@ std::string checksum_of(const nlohmann::json& indexes) {
 }  // namespace
 
 Result<std::vector<raft::Holding>> read_holdings(const std::string& data_dir) {
-  const std::string path = data_dir + "/" + kName;
+  const std::string path = layout::path(data_dir, layout::kHoldings);
   std::error_code error;
   std::vector<raft::Holding> holdings;
   if (!std::filesystem::exists(path, error)) return holdings;
@@ -65,7 +65,7 @@ Status write_holdings(const std::string& data_dir, const std::vector<raft::Holdi
     file[fmt::format("{:016x}", holding.id.value)] = holding.index.value;
   const std::string checksum = checksum_of(file);
   file[kChecksumKey] = checksum;
-  return write_durable_file(data_dir, kName, file.dump() + "\n");
+  return write_durable_file(data_dir, layout::kHoldings, file.dump() + "\n");
 }
 
 }  // namespace kvstore::node::runtime

@@ -1,26 +1,21 @@
 #include "runtime/disk/keyring_file.hpp"
 
-#include <cerrno>
-
-#include <fcntl.h>
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include "base/codec.hpp"
 #include "base/crc32c.hpp"
 #include "base/log.hpp"
 #include "data_dir/damage_mark.hpp"
 #include "data_dir/durable_file.hpp"
+#include "data_dir/layout.hpp"
+#include "data_dir/node_files.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
 
-constexpr const char* kKeyringName = "keyring";
 constexpr Bytes kKeyringMagic = "KVSKEYS\n";
 constexpr uint32_t kKeyringFormat = 1;
 constexpr size_t kKeyringFrameBytes = kKeyringMagic.size() + 4 + 4;
-constexpr size_t kKeyringBytesMax =
-    kKeyringFrameBytes + seal::kOverheadBytes + seal::Keyring::kKeysMax * seal::kKeyBytes;
 
 std::string encode_keyring(Bytes wrapped) {
   std::string text(kKeyringMagic);
@@ -32,17 +27,12 @@ std::string encode_keyring(Bytes wrapped) {
 }
 
 // The checksum distinguishes a damaged file from a wrong master key.
-Result<std::string> read_wrapped_keys(const std::string& path) {
-  const File file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  if (file.fd < 0 && errno == ENOENT) return Status(Code::kNotFound, path + " is missing");
-  if (file.fd < 0) return io_error("cannot read", path);
-  std::string text(kKeyringBytesMax + 1, '\0');
-  size_t size = 0;
-  while (const ssize_t n = ::read(file.fd, text.data() + size, text.size() - size)) {
-    if (n < 0 && errno != EINTR) return io_error("cannot read", path);
-    if (n > 0) size += static_cast<size_t>(n);
-  }
-  text.resize(size);
+Result<std::string> read_wrapped_keys(const std::string& data_dir) {
+  const std::string path = layout::path(data_dir, layout::kKeyring);
+  const Result<std::string> found = read_node_file(data_dir, layout::kKeyring);
+  if (!found) return found.status();
+  const std::string& text = *found;
+  const size_t size = text.size();
   if (size < kKeyringFrameBytes) return corrupt(path + " is damaged");
   Decoder decoder(text);
   const Bytes magic = decoder.raw(kKeyringMagic.size());
@@ -69,11 +59,11 @@ Status encryption_differs(const std::string& data_dir, bool is_sealed) {
 }  // namespace
 
 std::string KeyringFile::path() const {
-  return data_dir_ + "/" + kKeyringName;
+  return layout::path(data_dir_, layout::kKeyring);
 }
 
 Result<KeyringFile::Unwrapped> KeyringFile::read(const MasterKeys& master) const {
-  const Result<std::string> wrapped = read_wrapped_keys(path());
+  const Result<std::string> wrapped = read_wrapped_keys(data_dir_);
   if (!wrapped) return wrapped.status();
   if (auto keys = seal::Keyring::unwrap(*master.key, *wrapped)) return Unwrapped{std::move(keys)};
   if (master.old_key == nullptr) {
@@ -95,7 +85,7 @@ Status KeyringFile::open(const std::string& data_dir, const IdentityFile* known,
   data_dir_ = data_dir;
   const bool wants_sealed = master.key != nullptr;
   // An interrupted first start leaves a keyring, and may leave encrypted data, without node.json.
-  const bool is_new = known == nullptr && ::access(path().c_str(), F_OK) != 0 && errno == ENOENT;
+  const bool is_new = known == nullptr && layout::lacks(data_dir, layout::kKeyring);
   const bool is_sealed = is_new ? wants_sealed : known == nullptr || known->sealed;
   if (is_sealed != wants_sealed) return encryption_differs(data_dir, is_sealed);
   if (!is_sealed) return Status();
@@ -105,8 +95,8 @@ Status KeyringFile::open(const std::string& data_dir, const IdentityFile* known,
   }
   Result<Unwrapped> found = read(master);
   if (found.status().code() == Code::kNotFound) {
-    return {Code::kNotFound, fmt::format("{}, and the data cannot be decrypted without it; {}",
-                                         found.status().message(), rebuild_advice(data_dir))};
+    return {Code::kNotFound,
+            found.status().message() + ", and the data cannot be decrypted without it"};
   }
   if (!found) return found.status();
   keyring_ = std::move(found->keyring);
@@ -135,7 +125,7 @@ Status KeyringFile::write(const seal::Key& master) {
   const bool is_full = keyring_->size() == seal::Keyring::kKeysMax;
   const seal::KeyPtr next = is_full ? nullptr : seal::Key::random();
   const std::string text = encode_keyring(keyring_->wrap(master, next.get()));
-  if (Status s = write_durable_file(data_dir_, kKeyringName, text); !s.ok()) return s;
+  if (Status s = write_node_file(data_dir_, layout::kKeyring, text); !s.ok()) return s;
   if (is_full) {
     KVS_LOG(kWarn, "server", "{} is full, so new data keeps the previous data key; {}", path(),
             rebuild_advice(data_dir_));

@@ -4,7 +4,7 @@
 
 #include <fmt/format.h>
 
-#include "wire/old_data.hpp"
+#include "base/advice.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -38,7 +38,7 @@ Status check_identity(const ReplicaOptions& options, const std::string& name,
 Status lacks_identity(const std::string& data_dir) {
   return invalid(
       fmt::format("{} contains data but no node.json: restore that file, or empty the directory{}",
-                  data_dir, wire::kHowToEmpty));
+                  data_dir, kHowToEmpty));
 }
 
 Status check_stores_are_new(const std::string& data_dir, const plugin::LogStore& log_store,

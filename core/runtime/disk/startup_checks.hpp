@@ -3,9 +3,9 @@
 
 #include <string>
 
+#include "data_dir/identity_file.hpp"
 #include "plugin/log_store.hpp"
 #include "plugin/state_store.hpp"
-#include "data_dir/identity_file.hpp"
 #include "runtime/options.hpp"
 
 namespace kvstore::node::runtime {

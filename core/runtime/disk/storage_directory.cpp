@@ -7,13 +7,21 @@
 #include <sstream>
 #include <vector>
 
+#include <kvstore/abi/log.h>
+#include <kvstore/abi/state.h>
+
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "base/bytes.hpp"
+#include "data_dir/layout.hpp"
+
 namespace kvstore::node::runtime {
 namespace {
+
+static_assert(Bytes(layout::kEngineMark) == KVS_STORAGE_MARKER);
 
 constexpr size_t kMarkerBytesMax = 4096;
 constexpr uint32_t kMarkerFormat = 1;
@@ -53,7 +61,8 @@ Result<std::optional<StorageMarker>> read_storage_marker(const std::string& dir)
   lines >> word >> marker.interface_id >> word >> marker.format;
   marker.is_creating = static_cast<bool>(lines >> word);
   // Comparing the whole text also validates the words that were skipped.
-  if (marker.text() != text) return Status(Code::kCorrupt, path + " is damaged");
+  const bool is_store = marker.interface_id == KVS_LOG_ID || marker.interface_id == KVS_STATE_ID;
+  if (marker.text() != text || !is_store) return Status(Code::kCorrupt, path + " is damaged");
   return std::optional(std::move(marker));
 }
 
@@ -98,6 +107,22 @@ Result<StorageDirectory> StorageDirectory::claim(const std::string& path, Storag
                             : dir.adopt(marker->engine, marker->interface_id, marker->format);
   if (!status.ok()) return status;
   return dir;
+}
+
+Status StorageDirectory::replace_damaged_marker(const std::string& path,
+                                                const StorageOwner& owner) {
+  const Result<std::string> named = storage_plugin_of(path);
+  if (::access(path.c_str(), F_OK) != 0 || (named && *named == owner.plugin_id)) return Status();
+  if (!named && named.status().code() != Code::kCorrupt) return named.status();
+  const StorageMarker marker{owner.plugin_id, owner.interface_id,
+                             std::max<uint32_t>(owner.format.current, owner.next_format)};
+  return write_durable_file(path, layout::kEngineMark, marker.text());
+}
+
+Status StorageDirectory::check_in_place() const {
+  if (!is_same_file(lock_, path_)) return corrupt(path_ + " is no longer the same folder");
+  if (!layout::lacks(path_, layout::kEngineMark)) return Status();
+  return corrupt(layout::path(path_, layout::kEngineMark) + " is missing");
 }
 
 // The lock is on the directory itself, so the plugin's backend may use any file name for its own.

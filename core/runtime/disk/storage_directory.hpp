@@ -36,11 +36,15 @@ class StorageDirectory {
   // - kCorrupt if the marker is damaged.
   static Result<StorageDirectory> claim(const std::string& path, StorageOwner owner,
                                         bool may_create);
+  // For a salvage: gives the directory a marker of this owner, if its own is missing or damaged.
+  static Status replace_damaged_marker(const std::string& path, const StorageOwner& owner);
   StorageDirectory() = default;
 
   // The absolute path, without symbolic links, "." or "..".
   const std::string& path() const { return path_; }
   bool is_new() const { return is_new_; }
+  // CORRUPT if the directory or its marker was deleted, moved or unmounted.  [any-thread]
+  Status check_in_place() const;
   // Records that the instance exists, and that it has at least the plugin's current format.
   Status finish_open();
   // True if the marker allows the plugin's next format.

@@ -4,9 +4,9 @@
 
 #include <fmt/format.h>
 
+#include "data_dir/identity_file.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
-#include "data_dir/identity_file.hpp"
 #include "runtime/engine/engine_convert.hpp"
 
 namespace kvstore::node::runtime {
@@ -63,17 +63,25 @@ Engine::Engine(const Parts& parts, const ReplicaOptions& options)
       load_(options.load, options.keyspace),
       gate_({parts.raft_thread, parts.machine, parts.clock, parts.gate_resources, options.metrics,
              [this] { return cluster_id(); }, limits_.request_timeout_ms,
-             !options.auth.is_salvage && is_marked_catching_up(options.data_dir), options.group,
-             parts.owner, parts.pool},
+             is_marked_catching_up(options.data_dir), options.group, parts.owner, parts.pool},
             options.auth),
       auth_verbs_(&gate_, options.peers_tls_required && options.auth.verifies_peers),
       auth_startup_(&gate_, options.data_dir),
-      mirror_verbs_(&gate_, parts.state, parts.fatal,
+      mirror_verbs_(&gate_, parts.state, parts.on_failed_read,
                     !(options.peers_tls_required && options.auth.verifies_peers) &&
                         !options.auth.trusts_loopback,
                     options.group == 0 ? options.node.quota_bytes : 0) {
   parts_.state->set_release_view([this] { return release_oldest_view(&view_holders_); });
   parts_.watches->attach(&gate_, &load_);
+}
+
+// UNREACHABLE makes the client libraries try another member.
+Status Engine::damage_error(const Status& why, const std::string& what) const {
+  parts_.on_failed_read(why);
+  const bool is_alone = is_alone_.load(std::memory_order_relaxed);
+  return {is_alone ? Code::kCorrupt : Code::kUnreachable,
+          "this node cannot read " + what + ", because its files are damaged" +
+              (is_alone ? ": see its health" : ": use another member")};
 }
 
 void Engine::publish(std::shared_ptr<const NodeView> view) {

@@ -25,6 +25,7 @@
 #include <kvstore/abi/limits.h>
 
 #include "kv/apply/state_machine.hpp"
+#include "node/node.hpp"
 #include "node/ports.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/state_store.hpp"
@@ -54,8 +55,8 @@ class Engine {
     EngineBudgets* budgets = nullptr;
     GateResources* gate_resources = nullptr;
     std::function<std::string()> metrics_text;  // Prometheus exposition
-    FatalFn fatal;                              // a read found that the state cannot be trusted
-    AuditLog* audit = nullptr;                  // null: off
+    FailedReadFn on_failed_read;
+    AuditLog* audit = nullptr;  // null: off
     // Handles share it, so that a replica which is deleted outlives them.  Empty in `default`.
     std::weak_ptr<void> owner = {};
     ThreadPool* pool = nullptr;
@@ -104,7 +105,12 @@ class Engine {
 
   // [raft-thread]
   void publish(const LocalReads& reads);
-  void after_round(const Node& node) { auth_startup_.after_round(node); }
+  void after_round(const Node& node) {
+    is_alone_.store(node.is_alone(), std::memory_order_relaxed);
+    auth_startup_.after_round(node);
+  }
+  // Reports damage to the node, and returns the error for the client.  `what` has failed.
+  Status damage_error(const Status& why, const std::string& what) const;
   // Returns whether the applied state can serve this read right now.
   bool can_read_locally(const kvs_read_options& options) const;
 
@@ -162,6 +168,7 @@ class Engine {
   ViewHolders view_holders_;
   std::atomic<bool> blobs_stopped_{false};
   std::atomic<bool> is_host_only_{false};
+  std::atomic<bool> is_alone_{false};
   std::atomic<bool> is_retired_{false};
   std::atomic<bool> disk_low_{false};
   std::atomic<uint64_t> puts_without_lease_{0};

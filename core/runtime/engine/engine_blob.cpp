@@ -202,7 +202,8 @@ kvs_status engine_blob_read(kvs_blob* b, uint64_t bytes_max, kvs_slice_sink sink
     b->meter->end_phase(&RequestCost::storage_ns);
   }
   if (!status.ok()) {
-    if (is_fatal_state_error(status.code()) && b->ended.ok()) b->engine->parts().fatal(status);
+    if (kv::is_damage(status) && b->ended.ok())
+      status = b->engine->damage_error(status, "all data");
     end(b, status);
     return plugin::fill_error(err, b->audit.conclude(status));
   }

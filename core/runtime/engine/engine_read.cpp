@@ -10,6 +10,7 @@
 #include "kv/mirror/state.hpp"
 #include "kv/range.hpp"
 #include "kv/read/reader.hpp"
+#include "kv/repair/intact_copy.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
 #include "runtime/engine/engine.hpp"
@@ -167,11 +168,31 @@ Status begin_key_read(kvs_reader* r, Bytes key) {
   return status.ok() && key.size() > kv::kKeyBytesMax ? Status(Code::kNotFound) : status;
 }
 
-// Reports a failed read. An unreadable or damaged state stops the node, because the next read might
-// silently return wrong data.
-kvs_status fail_read(kvs_reader* r, const Status& status, kvs_error* err) {
-  if (is_fatal_state_error(status.code())) r->engine->parts().fatal(status);
+kvs_status fail_read(kvs_reader* r, Status status, kvs_error* err,
+                     const std::string& what = "the data") {
+  if (kv::is_damage(status)) status = r->engine->damage_error(status, what);
   return plugin::fill_error(err, audit_for(r, status).note(status));
+}
+
+kvs_status fail_key_read(kvs_reader* r, const Status& status, const kvs_slice& key,
+                         kvs_error* err) {
+  if (!kv::is_damage(status)) return fail_read(r, status, err);
+  return fail_read(r, status, err, "the key " + kv::quote_key(plugin::to_bytes(key)));
+}
+
+// Names the first damaged key, so that the client can read around it.
+kvs_status fail_range_read(kvs_reader* r, const Status& status, const kv::Range& range,
+                           kvs_error* err) {
+  if (!kv::is_damage(status)) return fail_read(r, status, err);
+  const kv::KeyInterval keys(range);
+  std::string what = "some versions in the range";
+  (void)kv::scan_around_damage(
+      *r->view, {kv::kTableUser, keys.lower, keys.upper}, [](Bytes, Bytes) { return Status(); },
+      [&what](kv::Gap gap) {
+        what = kv::Loss{.gap = std::move(gap)}.describe();
+        return Status(Code::kEnd);
+      });
+  return fail_read(r, status, err, what);
 }
 
 Result<kv::ScanResult> count_page(kvs_reader* r, const kv::Range& range) {
@@ -349,7 +370,7 @@ kvs_status engine_get(kvs_reader* r, const kvs_slice* key, kvs_item_sink sink, v
       return sunk == KVS_OK;
     });
   }
-  if (!status.ok()) return fail_read(r, status, err);
+  if (!status.ok()) return fail_key_read(r, status, *key, err);
   return sunk;
 }
 
@@ -371,7 +392,7 @@ kvs_status engine_scan(kvs_reader* r, const kvs_range* range, uint32_t flags, ui
                                                    sunk = sink(sctx, &out);
                                                    return sunk == KVS_OK;
                                                  });
-  if (!result) return fail_read(r, result.status(), err);
+  if (!result) return fail_range_read(r, result.status(), *bounds, err);
   if (sunk != KVS_OK) return sunk;
   if (result->more && cursor != nullptr) {
     kvs_slice next = plugin::to_slice(result->cursor);
@@ -432,7 +453,7 @@ kvs_status engine_value_read(kvs_reader* r, const kvs_slice* key, uint64_t offse
           sunk = sink(sctx, &out);
         });
   }
-  if (!status.ok()) return fail_read(r, status, err);
+  if (!status.ok()) return fail_key_read(r, status, *key, err);
   return sunk;
 }
 

@@ -12,7 +12,7 @@
 #include "kv/mirror/queries.hpp"
 #include "kv/mirror/steps.hpp"
 #include "kv/read/reader.hpp"
-#include "node/json_fields.hpp"
+#include "node/arguments.hpp"
 #include "node/verb_table.hpp"
 #include "runtime/auth/tokens.hpp"
 
@@ -46,11 +46,11 @@ struct MirrorVerbs::Job {
   std::vector<kv::Command> commands = {};
 };
 
-MirrorVerbs::MirrorVerbs(Gate* gate, kv::Store* state, FatalFn fatal, bool has_open_raft_port,
-                         uint64_t quota_bytes)
+MirrorVerbs::MirrorVerbs(Gate* gate, kv::Store* state, FailedReadFn on_failed_read,
+                         bool has_open_raft_port, uint64_t quota_bytes)
     : gate_(gate),
       state_(state),
-      fatal_(std::move(fatal)),
+      on_failed_read_(std::move(on_failed_read)),
       has_open_raft_port_(has_open_raft_port),
       quota_bytes_(quota_bytes) {}
 
@@ -129,8 +129,9 @@ void MirrorVerbs::read(const JobPtr& job, Query query) {
     if (out.code != Code::kOk) return job->control->fail({out.code, out.message, out.reason});
     post(job, [this, job, query] {
       Status status = serve(job, query);
-      if (is_fatal_state_error(status.code())) fatal_(status);
-      return status;
+      if (!kv::is_damage(status)) return status;
+      on_failed_read_(status);
+      return Status(Code::kUnreachable, "the files of this node are damaged: use another member");
     });
   });
   gate_->parts().raft_thread->read(std::move(barrier));

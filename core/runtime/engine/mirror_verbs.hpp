@@ -16,7 +16,7 @@ namespace kvstore::node::runtime {
 class MirrorVerbs {
  public:
   // See kv::MirrorNode.
-  MirrorVerbs(Gate* gate, kv::Store* state, FatalFn fatal, bool has_open_raft_port,
+  MirrorVerbs(Gate* gate, kv::Store* state, FailedReadFn on_failed_read, bool has_open_raft_port,
               uint64_t quota_bytes);
   // Later verbs fail with CANCELLED.
   void stop() { worker_.stop(); }
@@ -42,7 +42,7 @@ class MirrorVerbs {
 
   Gate* const gate_;
   kv::Store* const state_;
-  const FatalFn fatal_;
+  const FailedReadFn on_failed_read_;
   const bool has_open_raft_port_;
   const uint64_t quota_bytes_;
   TaskQueue worker_{gate_->parts().pool};

@@ -99,10 +99,10 @@ uint64_t now_ms() {
 }  // namespace
 
 WatchService::WatchService(kv::Store* store, kv::StateMachine* machine, uint64_t watches_max,
-                           const kv::WatchLimits& limits, FatalFn fatal)
+                           const kv::WatchLimits& limits, FailedReadFn on_failed_read)
     : machine_(machine),
       watches_max_(watches_max),
-      fatal_(std::move(fatal)),
+      on_failed_read_(std::move(on_failed_read)),
       revision_(machine->revision()),
       hub_(store, limits) {}
 
@@ -421,14 +421,12 @@ void WatchService::report_load() {
 bool WatchService::step() {
   seen_ = revision_.load();
   end_refused_watches();
-  if (failed_) return false;
   Result<bool> more = hub_.step(seen_);
   if (more) return *more;
   const Status why = more.status();
-  if (is_fatal_state_error(why.code())) {
-    failed_ = true;
-    fatal_(why);
-    return false;
+  if (kv::is_damage(why)) {
+    on_failed_read_(why);
+    return true;
   }
   KVS_LOG(kWarn, "watch", "cannot read changes, will retry: {}", why.to_string());
   std::this_thread::sleep_for(kRetryPause);

@@ -37,7 +37,7 @@ class WatchService {
 
   // `store` and `machine` must outlive the service.
   WatchService(kv::Store* store, kv::StateMachine* machine, uint64_t watches_max,
-               const kv::WatchLimits& limits, FatalFn fatal);
+               const kv::WatchLimits& limits, FailedReadFn on_failed_read);
   ~WatchService();
 
   // Both must exist until stop() has returned.
@@ -105,7 +105,7 @@ class WatchService {
   kv::StateMachine* const machine_;
   const uint64_t watches_max_;
   sdk::FairShare shares_{watches_max_};
-  const FatalFn fatal_;
+  const FailedReadFn on_failed_read_;
   Gate* gate_ = nullptr;
   LoadMonitor* load_ = nullptr;
   std::atomic<uint64_t> watches_{0};
@@ -132,7 +132,6 @@ class WatchService {
   std::unordered_map<uint64_t, kvs_watch*> open_;  // by id
   uint64_t rules_seen_ = 0;  // all watches were checked against this revision of the rules
   uint64_t seen_ = 0;
-  bool failed_ = false;
   uint64_t progress_due_ms_ = 0;
   uint64_t reported_revision_ = 0;  // the newest one at the last report_load()
   std::vector<kvs_item> items_;

@@ -10,7 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "data_dir/durable_file.hpp"
-#include "wire/disk_file.hpp"
+#include "data_dir/layout.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
@@ -24,7 +24,7 @@ constexpr uint64_t kSuspicionMax = 10, kMainCauseSuspicion = 5;
 }  // namespace
 
 void DiskBlame::open(const std::string& data_dir, uint64_t reserve_bytes) {
-  path_ = data_dir + '/' + wire::kDiskFileName;
+  path_ = layout::path(data_dir, layout::kDiskHints);
   reserve_bytes_ = reserve_bytes;
   if (const Result<std::string> text = read_whole_file(path_)) saved_ = *text;
   auto file = sdk::parse_json<nlohmann::json>(saved_);

@@ -19,7 +19,7 @@ class DiskBlame {
  public:
   using SizeOf = FunctionRef<uint64_t(const std::string& replica)>;
 
-  // Reads wire::kDiskFileName, and keeps it current from now on.
+  // Reads layout::kDiskHints, and keeps it current from now on.
   void open(const std::string& data_dir, uint64_t reserve_bytes);
   // Call it at least once a second.  `missing_bytes` would end the shortage; 0: there is none.
   void update(uint64_t now_ms, const std::vector<std::string>& replicas, uint64_t missing_bytes,

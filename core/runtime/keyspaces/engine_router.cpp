@@ -9,7 +9,7 @@
 #include "node/verb_table.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
-#include "runtime/keyspaces/replica_set.hpp"
+#include "runtime/keyspaces/replica_registry.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
@@ -29,7 +29,7 @@ Bytes EngineRouter::keyspace_of(const kvs_call* call) const {
 
 Result<std::string> EngineRouter::describe(Bytes keyspace) {
   const std::shared_ptr<const NodeView> home = default_.engine().view();
-  const Result<ReplicaSet::Location> found = replicas_->locate(keyspace, *home);
+  const Result<ReplicaRegistry::Location> found = replicas_->locate(keyspace, *home);
   if (!found) return found.status();
   nlohmann::json out{
       {"group", found->group},
@@ -80,7 +80,7 @@ kvs_status EngineRouter::guard(void* ctx, const kvs_call* call, Args... args) no
 }
 
 // The other functions take a handle, which knows its engine.
-EngineRouter::EngineRouter(const ApiUse& use, size_t api, const ReplicaSet* replicas,
+EngineRouter::EngineRouter(const ApiUse& use, size_t api, const ReplicaRegistry* replicas,
                            const std::atomic<bool>* removed)
     : keyspace_(use.keyspace),
       api_(api),

@@ -18,12 +18,12 @@
 
 namespace kvstore::node::runtime {
 
-class ReplicaSet;
+class ReplicaRegistry;
 
 class EngineRouter {
  public:
   // `api` is the index in ProcessOptions::apis.  The pointers must outlive the router.
-  EngineRouter(const ApiUse& use, size_t api, const ReplicaSet* replicas,
+  EngineRouter(const ApiUse& use, size_t api, const ReplicaRegistry* replicas,
                const std::atomic<bool>* removed);
   EngineRouter(const EngineRouter&) = delete;
   EngineRouter& operator=(const EngineRouter&) = delete;
@@ -46,7 +46,7 @@ class EngineRouter {
 
   const std::string keyspace_;  // of the calls that name none
   const size_t api_;
-  const ReplicaSet* const replicas_;
+  const ReplicaRegistry* const replicas_;
   const std::atomic<bool>* const removed_;
   Engine::Frontend default_;
   kvs_engine table_;

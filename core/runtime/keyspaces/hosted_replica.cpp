@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/log.hpp"
 #include "base/log_scope.hpp"
+#include "data_dir/layout.hpp"
 #include "kv/mirror/state.hpp"
 #include "runtime/clock.hpp"
 
@@ -22,6 +22,7 @@ ReplicaOptions replica_options(const ReplicaOptions& home, const Keyspace& keysp
   options.data_dir = folder;
   options.keyspace = keyspace.name;
   options.group = keyspace.group;
+  options.node.may_stop_for_lost_files = [] { return true; };
   options.node.raft.entry_cache_bytes = options.cache_share(home.node.raft.entry_cache_bytes);
   // A user of a keyspace sees only its series.  Those of the process need a user of `default`.
   options.metrics = nullptr;
@@ -32,18 +33,13 @@ ReplicaOptions replica_options(const ReplicaOptions& home, const Keyspace& keysp
   return options;
 }
 
-void log_not_salvaged(const std::string& keyspace, const Status& why) {
-  KVS_LOG(kError, "keyspace", "keyspace '{}' cannot be salvaged on this node: {}", keyspace,
-          why.message());
-}
-
-HostedReplica::HostedReplica(const Replica::Process& process, ReplicaOptions options,
-                             raft::NodeId id, const TopologyPtr& topology, Report report)
+HostedReplica::HostedReplica(Shared shared, ReplicaOptions options, raft::NodeId id,
+                             const TopologyPtr& topology)
     : options_(std::move(options)),
       id_(id),
-      report_(std::move(report)),
-      replica_(adapt(process)),
-      link_(id, topology, process.peers, &replica_.raft_thread()) {}
+      shared_(std::move(shared)),
+      replica_(options_, shared_.services, wiring()),
+      link_(id, topology, shared_.peers, &replica_.raft_thread()) {}
 
 HostedReplica::~HostedReplica() {
   const LogScope scope(&options_.keyspace);
@@ -53,26 +49,29 @@ HostedReplica::~HostedReplica() {
   replica_.close();
 }
 
-Replica::Process HostedReplica::adapt(Replica::Process process) {
-  process.options = &options_;
-  process.peer_metrics = nullptr;
-  process.stop_step = &stop_step_;
-  process.fatal = std::bind_front(&HostedReplica::on_fatal, this, process.fatal);
-  process.contain = std::bind_front(&HostedReplica::contain, this, process.contain);
-  process.on_view = std::bind_front(&HostedReplica::on_view, this);
-  process.save_identity = [](const Identity&) { return Status(); };  // the catalog has it
-  process.after_round = std::bind_front(&HostedReplica::after_round, this);
-  return process;
+Replica::Wiring HostedReplica::wiring() {
+  const auto on_fatal = [this](const Status& why) {
+    if (!contain(why, is_final_damage(why)))
+      shared_.stop_process(in_keyspace(options_.keyspace, why));
+  };
+  return {.peers = shared_.peers,
+          .peer_metrics = nullptr,
+          .stop_step = &stop_step_,
+          .on_view = std::bind_front(&HostedReplica::on_view, this),
+          .save_identity = [](const Identity&) { return Status(); },  // the catalog has it
+          .fatal = on_fatal,
+          .after_round = std::bind_front(&HostedReplica::after_round, this),
+          .loop = shared_.loop,
+          .log_writer = shared_.log_writer,
+          // The journal will take the failed write for done, so the log must never be used again.
+          .contain = [this](const Status& why) { return contain(why, /*is_final=*/true); }};
 }
 
-Status HostedReplica::start(const KeyringFile& keys, const std::vector<ApiUse>& apis,
-                            bool salvages) {
+Status HostedReplica::start(const KeyringFile& keys, const std::vector<ApiUse>& apis) {
   const LogScope scope(&options_.keyspace);
-  salvages_ = salvages;
   Status status = replica_.claim(/*is_fresh=*/false, /*restores=*/false);
   if (status.ok()) status = replica_.open(keys);
-  if (status.ok())
-    status = replica_.start({.salvages = salvages, .link = &link_, .owner = weak_from_this()});
+  if (status.ok()) status = replica_.start({.link = &link_, .owner = weak_from_this()});
   if (!status.ok()) return status;
   for (const ApiUse& use : apis)
     frontends_.emplace_back(std::make_unique<Engine::Frontend>(use.name))
@@ -104,28 +103,17 @@ void HostedReplica::on_frames(Frames frames) {
 void HostedReplica::on_disk_use(uint64_t free_bytes, const Replica::DiskPressure& pressure) {
   disk_use_.free_bytes = free_bytes;
   if (disk_reports_++ % DiskMonitor::kRoundsPerWalk == 0)
-    disk_use_.used_bytes = {used_bytes_of(folder() + "/log"), used_bytes_of(folder() + "/state")};
+    disk_use_.used_bytes = {used_bytes_of(layout::path(folder(), layout::kLog)),
+                            used_bytes_of(layout::path(folder(), layout::kState))};
   state_bytes_ = disk_use_.used_bytes[1];
   replica_.on_disk_use(disk_use_, pressure);
 }
 
-bool HostedReplica::contain(const StoredLog::Contain& quarantine, const Status& why) {
-  if (salvages_) return false;
+bool HostedReplica::contain(const Status& why, bool is_final) {
   // Stop voting and serving before doing anything that may block on the disk.
   replica_.post([why](Node& node) { node.fail(why); });
-  if (!quarantine(why)) return false;
   has_failed_ = true;
-  return true;
-}
-
-void HostedReplica::on_fatal(const FatalFn& stop_process, const Status& why) {
-  if (replica_.process().contain(why)) return;
-  if (!salvages_) return stop_process(in_keyspace(options_.keyspace, why));
-  std::call_once(first_failure_, [&] {
-    log_not_salvaged(options_.keyspace, why);
-    failure_ = why;
-    has_failed_ = true;
-  });
+  return shared_.contain(why, is_final);
 }
 
 void HostedReplica::on_view(const NodeView& view) {
@@ -141,7 +129,7 @@ void HostedReplica::after_round(const Node& node) {
   const AppliedReport& applied = node.applied();  // the gate's own rules may be ahead of these
   const bool has_view =
       unreported_ && !replica_.engine()->gate().awaits_administrator(*applied.rules);
-  const uint64_t now_ms = replica_.process().clock->now_ms();
+  const uint64_t now_ms = shared_.services->clock.now_ms();
   if (!has_view && now_ms < next_progress_ms_) return;
   next_progress_ms_ = now_ms + kProgressIntervalMs;
   // The files may have garbage, and the data may be compressed.
@@ -159,12 +147,12 @@ void HostedReplica::after_round(const Node& node) {
                                  copy_bytes,
                                  node.raft().log().last(),
                                  !applied.mirror || applied.mirror->is_primary(),
-                                 node.integrity().problem,
+                                 node.integrity().worst(),
                                  applied.quota_version};
   if (std::exchange(progress_, progress) != progress)
-    report_([id = id_, progress](LocalReplicas& to) { to.on_progress(id, progress); });
+    shared_.report([id = id_, progress](LocalReplicas& to) { to.on_progress(id, progress); });
   if (!has_view) return;
-  report_([view = std::move(*unreported_)](LocalReplicas& to) { to.on_view(view); });
+  shared_.report([view = std::move(*unreported_)](LocalReplicas& to) { to.on_view(view); });
   unreported_.reset();
 }
 

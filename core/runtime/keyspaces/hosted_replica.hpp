@@ -9,7 +9,6 @@
 #include <atomic>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
@@ -23,22 +22,30 @@ namespace kvstore::node::runtime {
 ReplicaOptions replica_options(const ReplicaOptions& home, const Keyspace& keyspace,
                                const std::string& folder);
 
-void log_not_salvaged(const std::string& keyspace, const Status& why);
-
 class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
  public:
   using Frames = std::vector<std::pair<raft::NodeId, wire::ReplicaFrame>>;  // with their nodes
   // Runs the function on the raft thread of `default`.
   using Report = std::function<void(std::function<void(LocalReplicas&)>)>;
 
-  // `process` is that of `default`, with the shared loop and sender.  The catalog of `topology`
-  // must list the replica.  A failure stops the process, unless `process.contain` takes it.
-  HostedReplica(const Replica::Process& process, ReplicaOptions options, raft::NodeId id,
-                const TopologyPtr& topology, Report report);
+  // What it shares with the other hosted replicas.
+  struct Shared {
+    Services* services;
+    RaftLoop* loop;
+    LogWriter* log_writer;  // null: it has its own
+    TransportPort* peers;
+    Report report;
+    // Takes a failure of this replica.  Returns false if that must stop the process instead.
+    std::function<bool(const Status& why, bool is_final)> contain;
+    FatalFn stop_process;
+  };
+
+  // The catalog of `topology` must list the replica.
+  HostedReplica(Shared shared, ReplicaOptions options, raft::NodeId id,
+                const TopologyPtr& topology);
   ~HostedReplica();
 
-  // With `salvages`, a later failure stops only this replica, and not the process.
-  Status start(const KeyringFile& keys, const std::vector<ApiUse>& apis, bool salvages);
+  Status start(const KeyringFile& keys, const std::vector<ApiUse>& apis);
   // Fails its requests with `why`, now and later.  Its threads go on, because a completion must not
   // run inside its call.
   void retire(const Status& why);
@@ -50,8 +57,6 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
   Replica& replica() { return replica_; }
   // See serves_requests().
   bool serves() const { return serves_.load() && !has_failed_.load(); }
-  // The first failure during a salvage, or OK.
-  Status failure() const { return has_failed_.load() ? failure_ : Status(); }
   bool has_replay_ended() const { return has_failed_.load() || replica_.has_replayed(); }
   const kvs_engine* table(size_t api) const { return frontends_[api]->table(); }
 
@@ -62,19 +67,15 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
   void on_disk_use(uint64_t free_bytes, const Replica::DiskPressure& pressure);
 
  private:
-  Replica::Process adapt(Replica::Process process);
-  bool contain(const StoredLog::Contain& quarantine, const Status& why);
-  void on_fatal(const FatalFn& stop_process, const Status& why);
+  Replica::Wiring wiring();
+  bool contain(const Status& why, bool is_final);
   void on_view(const NodeView& view);
   void after_round(const Node& node);
 
   const ReplicaOptions options_;
   const raft::NodeId id_;
-  const Report report_;
+  const Shared shared_;
   std::atomic<const char*> stop_step_{""};
-  bool salvages_ = false;
-  std::once_flag first_failure_;
-  Status failure_;  // is set before has_failed_
   std::atomic<bool> has_failed_{false};
   std::atomic<bool> serves_{false};
   std::atomic<uint64_t> state_bytes_{UINT64_MAX};  // on the disk, once it is measured

@@ -1,24 +1,30 @@
 #include "runtime/keyspaces/shared_log.hpp"
 
-#include <cstdio>
 #include <utility>
 
-#include <fcntl.h>
-
 #include "base/log.hpp"
-#include "runtime/stores/replica_files.hpp"
+#include "data_dir/layout.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
 
 // For the encryption.  No keyspace has this number.
 constexpr uint64_t kJournalGroup = UINT64_MAX;
-constexpr const char* kReplacedJournal = "journal.replaced";
+
+// Between the two renames of replace(), there is no journal.
+Status finish_replacing(const std::string& dir) {
+  if (!layout::lacks(dir, layout::kJournal) || !layout::has(dir, layout::kOldJournal) ||
+      !layout::has(dir, layout::kNewJournal))
+    return Status();
+  return rename_durably(layout::path(dir, layout::kNewJournal),
+                        layout::path(dir, layout::kJournal));
+}
 
 }  // namespace
 
 Status SharedLog::check(const ReplicaOptions& options) {
-  return StoreOpener().claim_log(options, /*may_create=*/false, "journal");
+  if (Status s = finish_replacing(options.data_dir); !s.ok()) return s;
+  return StoreOpener().claim_log(options, /*may_create=*/false, layout::kJournal);
 }
 
 Status SharedLog::open_store(ReplicaOptions options, const KeyringFile& keys, bool may_create,
@@ -32,14 +38,31 @@ Status SharedLog::open_store(ReplicaOptions options, const KeyringFile& keys, bo
 
 Status SharedLog::open(const ReplicaOptions& options, const KeyringFile& keys, bool may_create,
                        FatalFn fatal) {
-  Status status = open_store(options, keys, may_create, "journal");
+  Status status = open_store(options, keys, may_create, layout::kJournal);
   if (status.ok())
     status = read_whole_log(store_, [this](const raft::Entry& e) { return journal_.restore(e); });
   if (status.ok()) status = journal_.start();
   if (!status.ok())
-    return {status.code(), options.data_dir + "/journal: " + status.message(), status.reason()};
+    return {status.code(),
+            layout::path(options.data_dir, layout::kJournal) + ": " + status.message(),
+            status.reason()};
   writer_.emplace(&journal_, std::move(fatal));
   return Status();
+}
+
+Status SharedLog::repeat(raft::NodeId replica, plugin::LogStore* log) {
+  LogWriter::Log attached{replica, StoredLog(log), nullptr};
+  Status repeated = writer()->add(&attached);
+  writer()->remove(&attached);
+  return repeated;
+}
+
+void SharedLog::check_files(std::function<Status(const Status&)> on_error) {
+  writer()->post([this, fail = std::move(on_error)] {
+    Status found = folder_.value().check_in_place();
+    if (found.ok()) found = store_.check_files();
+    return found.code() == Code::kCorrupt ? fail(found) : Status();
+  });
 }
 
 // A failed read may poison the store, so no other thread must be writing to it.
@@ -47,27 +70,29 @@ void SharedLog::verify(std::function<Status(const Status&)> on_error, LogScan sc
   writer()->post([this, scan, fail = std::move(on_error)]() mutable {
     const Status read = scan.step(store_);
     if (read.ok()) verify(fail, scan);
-    if (!is_fatal_state_error(read.code())) return Status();
+    if (!kv::is_damage(read)) return Status();
     return fail({read.code(), "the folder journal: " + read.message()});
   });
 }
 
 Status SharedLog::replace(const ReplicaOptions& options, const KeyringFile& keys) {
-  const std::string current = options.data_dir + "/journal";
-  const std::string other = options.data_dir + '/' + kReplacedJournal;
-  Status status = remove_replica_folder(other);
-  if (status.ok()) status = open_store(options, keys, /*may_create=*/true, kReplacedJournal);
+  const std::string& dir = options.data_dir;
+  const std::string current = layout::path(dir, layout::kJournal);
+  const std::string old = layout::path(dir, layout::kOldJournal);
+  const std::string next = layout::path(dir, layout::kNewJournal);
+  Status status = remove_folder(old);
+  if (status.ok()) status = remove_folder(next);
+  if (status.ok()) status = open_store(options, keys, /*may_create=*/true, layout::kNewJournal);
   if (status.ok()) status = journal_.start_again();
-  if (!status.ok()) return status;
   store_.close();
-  if (::renameat2(AT_FDCWD, other.c_str(), AT_FDCWD, current.c_str(), RENAME_EXCHANGE) != 0)
-    return io_error("cannot replace", current);
-  if (Status s = make_durable_directory(options.data_dir); !s.ok()) return s;
-  return open_store(options, keys, /*may_create=*/false, "journal");
+  if (status.ok() && !layout::lacks(dir, layout::kJournal)) status = rename_durably(current, old);
+  if (status.ok()) status = rename_durably(next, current);
+  if (!status.ok()) return status;
+  return open_store(options, keys, /*may_create=*/false, layout::kJournal);
 }
 
 void SharedLog::remove_replaced(const ReplicaOptions& options) {
-  if (Status s = remove_replica_folder(options.data_dir + '/' + kReplacedJournal); !s.ok())
+  if (Status s = remove_folder(layout::path(options.data_dir, layout::kOldJournal)); !s.ok())
     KVS_LOG(kWarn, "keyspace", "{}", s.message());
 }
 

@@ -47,13 +47,11 @@ Status TransportHost::send(raft::NodeId to, Lane lane, std::vector<wire::Encoded
 }
 
 Status TransportHost::set_peer(raft::NodeId id, const std::string& address) {
-  if (isolated_) return Status();
   sessions_.dialed(id.value);
   return transport_->peer_set(id.value, address);
 }
 
 void TransportHost::remove_peer(raft::NodeId id) {
-  if (isolated_) return;
   metrics_->set_connected(id, false);
   sessions_.forget(id.value);
   if (Status s = transport_->peer_remove(id.value); !s.ok()) {
@@ -154,7 +152,6 @@ Status TransportHost::check_admitted_name(const Membership& membership, raft::No
 }
 
 Result<kvs_node_id> TransportHost::on_handshake(const kvs_handshake& handshake) {
-  if (isolated_) return Status(Code::kBusy, "this node's data is being salvaged");
   Identity identity;
   Membership membership;
   MembershipPolicy policy;

@@ -48,8 +48,6 @@ class TransportHost : public TransportPort, public plugin::TransportEvents {
   // `on_stream`. This includes events queued since Node::supervise(), which already dials.
   // Call before the raft thread starts.
   void open_for_peers(Controller* controller, StreamFn on_stream);
-  // Rejects every handshake. Call before the transport starts.
-  void isolate() { isolated_ = true; }
   void attach(plugin::Transport* transport) { transport_ = transport; }
 
   // ---- TransportPort
@@ -76,7 +74,6 @@ class TransportHost : public TransportPort, public plugin::TransportEvents {
   ReplicaEvents* replicas_;
   PeerMetrics* metrics_;
   plugin::Transport* transport_ = nullptr;
-  bool isolated_ = false;
 
   mutable std::mutex mutex_;
   MembershipPolicy policy_;

@@ -1,13 +1,12 @@
 #include "runtime/replica/apply_thread.hpp"
 
 #include <algorithm>
-#include <iterator>
 #include <utility>
 #include <variant>
 
-#include "base/log.hpp"
 #include "kv/commands/command_codec.hpp"
 #include "runtime/clock.hpp"
+#include "runtime/stores/stored_log.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
@@ -22,14 +21,6 @@ size_t bytes_of(const ApplyBatch& batch) {
   return bytes;
 }
 
-kv::LogEntry to_kv(const raft::Entry& e) {
-  static_assert(int(raft::EntryKind::kNoop) == int(kv::LogEntry::Kind::kNoop) &&
-                int(raft::EntryKind::kCommand) == int(kv::LogEntry::Kind::kCommand) &&
-                int(raft::EntryKind::kConfiguration) == int(kv::LogEntry::Kind::kConfiguration));
-  return {e.id.term.value, e.id.index.value, static_cast<kv::LogEntry::Kind>(e.kind),
-          e.data.view()};
-}
-
 // Returns the revision of a compaction that a client requested, or 0 for any other entry.
 uint64_t requested_compaction(const kv::LogEntry& e) {
   return e.kind == kv::LogEntry::Kind::kCommand ? kv::watchable_compaction(e.data) : 0;
@@ -37,6 +28,7 @@ uint64_t requested_compaction(const kv::LogEntry& e) {
 
 void complete(CommittedProposal* proposal, raft::LogId id, kv::CommandResult result,
               uint64_t apply_ns) {
+  if (result.code == Code::kIndeterminate) return proposal->fail_unknown(result.message);
   ProposalOutcome outcome;
   outcome.code = result.code;
   outcome.message = result.message;
@@ -89,9 +81,8 @@ void ApplyThread::post_read(Function read, std::function<void(Result<T>)> done) 
   worker_.push(StateRead([this, read = std::move(read), done = std::move(done)] {
     Result<std::unique_ptr<kv::View>> view = store_->open_view();
     Result<T> result = view ? read(**view) : Result<T>(view.status());
-    const Status status = result.status();
+    if (kv::is_damage(result.status())) callbacks_.on_failed_read(result.status());
     done(std::move(result));
-    return is_fatal_state_error(status.code()) ? status : Status();
   }));
 }
 
@@ -136,8 +127,11 @@ void ApplyThread::run(std::vector<Task>* tasks) {
     }
     flush();
     if (!status.ok() || failed_) continue;
-    auto* install = std::get_if<Install>(&task);
-    status = install != nullptr ? run_install(install) : std::get<StateRead>(task)();
+    if (auto* install = std::get_if<Install>(&task)) {
+      status = run_install(install);
+    } else {
+      std::get<StateRead>(task)();
+    }
   }
   flush();
   if (!status.ok() && !failed_) {
@@ -148,6 +142,7 @@ void ApplyThread::run(std::vector<Task>* tasks) {
 
 Status ApplyThread::apply_group(std::span<ApplyBatch*> group) {
   const uint64_t begin_ns = boot_time_ns();
+  group_ = group;
   entries_.clear();
   for (const ApplyBatch* batch : group) {
     for (const raft::Entry& e : batch->entries) entries_.push_back(to_kv(e));
@@ -202,34 +197,51 @@ Status ApplyThread::apply_part(std::span<const kv::LogEntry> entries) {
     });
     const bool found = checkpoint != rest.end();
     const auto count = static_cast<size_t>(checkpoint - rest.begin()) + (found ? 1 : 0);
-    if (Status s = machine_->apply(rest.first(count), &part_results_); !s.ok()) return s;
-    std::move(part_results_.begin(), part_results_.end(), std::back_inserter(results_));
+    Status status = repair_->mender().apply(
+        rest.first(count), [this](uint64_t index) { return is_awaited(index); }, &results_);
+    if (status.ok() && found) status = on_checkpoint(*checkpoint);
+    if (!status.ok()) return status;
     rest = rest.subspan(count);
-    if (!found) continue;
-    Result<std::unique_ptr<kv::View>> view = store_->open_view();
-    const auto part = std::get<kv::Checkpoint>(kv::decode_command(checkpoint->data)->command);
-    if (view && part.part_bytes != 0) {
-      callbacks_.verify(std::move(*view), part);
-    } else if (view) {
-      queue_hash(std::move(*view));
-    } else if (is_fatal_state_error(view.status().code())) {
-      return view.status();
-    } else {
-      KVS_LOG(kWarn, "state", "cannot hash a checkpoint: {}", view.status().to_string());
-    }
+  }
+  return Status();
+}
+
+bool ApplyThread::is_awaited(uint64_t index) const {
+  return std::ranges::any_of(group_, [index](const ApplyBatch* batch) {
+    return std::ranges::any_of(batch->proposals, [&](const auto& proposal) {
+      return batch->entries[proposal.first].id.index.value == index;
+    });
+  });
+}
+
+Status ApplyThread::on_checkpoint(const kv::LogEntry& entry) {
+  const auto part = std::get<kv::Checkpoint>(kv::decode_command(entry.data)->command);
+  if (part.mend_token != 0) {
+    const Result<bool> is_own = repair_->mender().on_checkpoint(entry, part.mend_token);
+    if (!is_own || *is_own) return is_own.status();
+  }
+  Result<std::unique_ptr<kv::View>> view =
+      repair_->mender().is_blocked() ? Status(Code::kBusy, "this node waits for its repair")
+                                     : store_->open_view();
+  if (!view) {
+    callbacks_.hashed(entry.index, view.status());
+  } else if (part.mend_token != 0) {
+    repair_->views().add(part.mend_token, std::move(*view));
+  } else if (part.part_bytes != 0) {
+    repair_->verifier().verify(std::move(*view), part, entry.index);
+  } else {
+    queue_hash(std::move(*view), entry.index);
   }
   return Status();
 }
 
 // A view that still waits is dropped: only the newest checkpoint can have a client waiting for it.
-void ApplyThread::queue_hash(std::shared_ptr<kv::View> view) {
-  hasher_.replace([this, view = std::move(view)]() mutable {
+void ApplyThread::queue_hash(std::shared_ptr<kv::View> view, uint64_t index) {
+  hasher_.replace([this, index, view = std::move(view)]() mutable {
     const Result<kv::StateHash> hash =
         kv::hash_state(*view, [this] { return cancels_hash_.load(); });
     view.reset();
-    if (hash) return callbacks_.hashed(*hash);
-    if (is_fatal_state_error(hash.status().code())) return callbacks_.fatal(hash.status());
-    KVS_LOG(kWarn, "state", "cannot hash a checkpoint: {}", hash.status().to_string());
+    callbacks_.hashed(index, hash);
   });
 }
 
@@ -240,6 +252,7 @@ Status ApplyThread::run_install(Install* install) {
   machine_->begin_replace();
   if (Status s = install->replace(mark); !s.ok()) return s;
   if (Status s = machine_->reload(); !s.ok()) return s;
+  repair_->mender().on_state_replaced();
   install->done(report());
   callbacks_.advanced(machine_->revision());
   return Status();

@@ -15,6 +15,7 @@
 #include "node/ports.hpp"
 #include "plugin/state_store.hpp"
 #include "runtime/fatal.hpp"
+#include "runtime/replica/repair_tools.hpp"
 #include "runtime/thread_pool.hpp"
 #include "runtime/worker.hpp"
 
@@ -29,18 +30,18 @@ class ApplyThread : public StatePort {
     // Runs before a client's compaction discards the changes below `revision`. May wait briefly.
     std::function<void(uint64_t revision)> compacting;
     std::function<void(raft::LogId durable)> synced;
-    // Reports the hash of the state immediately after a Checkpoint.
-    std::function<void(const kv::StateHash&)> hashed;
-    // Takes the state immediately after the Checkpoint of a part.
-    std::function<void(std::shared_ptr<kv::View>, const kv::Checkpoint&)> verify;
+    // Reports the hash of the state immediately after the Checkpoint at `index`.
+    std::function<void(uint64_t index, const Result<kv::StateHash>&)> hashed;
+    FailedReadFn on_failed_read;
     FatalFn fatal;
   };
 
-  // `store`, `machine` and `pool` must outlive the thread.
-  ApplyThread(plugin::StateStore* store, kv::StateMachine* machine, ThreadPool* pool,
-              Callbacks callbacks)
+  // The pointers must outlive the thread.
+  ApplyThread(plugin::StateStore* store, kv::StateMachine* machine, RepairTools* repair,
+              ThreadPool* pool, Callbacks callbacks)
       : store_(store),
         machine_(machine),
+        repair_(repair),
         callbacks_(std::move(callbacks)),
         syncer_(pool),
         hasher_(pool) {}
@@ -73,15 +74,16 @@ class ApplyThread : public StatePort {
     raft::SnapshotMeta meta;
     std::function<void(const AppliedReport&)> done;
   };
-  // Reads the state and reports the result. Returns an error if the node must stop.
-  using StateRead = std::function<Status()>;
+  using StateRead = std::function<void()>;
   using Task = std::variant<ApplyBatch, Install, StateRead>;
 
   void run(std::vector<Task>* tasks);
   Status apply_group(std::span<ApplyBatch*> group);
   Status apply_entries();
   Status apply_part(std::span<const kv::LogEntry> entries);
-  void queue_hash(std::shared_ptr<kv::View> view);
+  bool is_awaited(uint64_t index) const;
+  Status on_checkpoint(const kv::LogEntry& entry);
+  void queue_hash(std::shared_ptr<kv::View> view, uint64_t index);
   Status run_install(Install* install);
   template <typename T, typename Function>
   void post_read(Function read, std::function<void(Result<T>)> done);
@@ -89,16 +91,17 @@ class ApplyThread : public StatePort {
 
   plugin::StateStore* store_;
   kv::StateMachine* machine_;
+  RepairTools* repair_;
   Callbacks callbacks_;
   Worker<Task> worker_;
   std::mutex sync_mutex_;  // a plugin gets one sync at a time
   TaskQueue syncer_;
   TaskQueue hasher_;
   std::atomic<bool> cancels_hash_{false};
-  bool failed_ = false;  // [apply-thread]
+  bool failed_ = false;           // [apply-thread]
+  std::span<ApplyBatch*> group_;  // that is being applied
   std::vector<kv::LogEntry> entries_;
   std::vector<kv::CommandResult> results_;
-  std::vector<kv::CommandResult> part_results_;
 };
 
 }  // namespace kvstore::node::runtime

@@ -36,6 +36,12 @@ void LogThread::read_entries(const raft::LoadRequest& request) {
                                  loaded.entries.push_back(std::move(*entry));
                                  return Status();
                                });
+  // Entries for a peer may be applied already.  They are then dropped, and it gets a snapshot.
+  if (kv::is_damage(status) && request.peer) {
+    callbacks_.on_failed_read(status);
+    loaded.entries.clear();
+    status = Status(Code::kBusy);
+  }
   loaded.code = status.code();
   // Raft retries a read that failed temporarily.
   const bool transient = status.code() == Code::kNoMemory || status.code() == Code::kBusy;

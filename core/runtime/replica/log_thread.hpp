@@ -18,6 +18,7 @@ class LogThread : public LogPort {
     std::function<void(uint64_t sequence)> persisted;
     std::function<void(raft::EntriesLoaded)> loaded;
     FatalFn fatal;
+    FailedReadFn on_failed_read;
     StoredLog::Contain contain = nullptr;
   };
 

@@ -21,7 +21,10 @@ LogWriter::LogWriter(Journal* journal, FatalFn fatal)
 
 Status LogWriter::add(Log* log) {
   if (journal_ == nullptr) return Status();
-  return await(log, [this, log] { return journal_->attach(log->replica, &log->store); });
+  return await(log, [this, log] {
+    const Status fits = journal_->check(log->replica, log->store);
+    return fits.ok() ? journal_->attach(log->replica, &log->store) : fits;
+  });
 }
 
 void LogWriter::remove(Log* log) {

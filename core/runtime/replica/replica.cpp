@@ -1,8 +1,9 @@
 #include "runtime/replica/replica.hpp"
 
 #include "base/log.hpp"
-#include "runtime/clock.hpp"
 #include "data_dir/damage_mark.hpp"
+#include "data_dir/layout.hpp"
+#include "runtime/clock.hpp"
 #include "runtime/disk/holdings_file.hpp"
 #include "runtime/disk/startup_checks.hpp"
 #include "runtime/node_info.hpp"
@@ -14,13 +15,15 @@ namespace kvstore::node::runtime {
 namespace {
 
 constexpr uint64_t kBackupSearchIntervalMs = 10'000;  // agents write their status as often
+constexpr uint64_t kIdleFileCheckMs = 2'000;
 
 }  // namespace
 
-Replica::Replica(Process process)
-    : process_(std::move(process)),
-      options_(*process_.options),
-      raft_thread_(options_.tick_ms, process_.loop) {}
+Replica::Replica(const ReplicaOptions& options, Services* services, Wiring wiring)
+    : options_(options),
+      services_(services),
+      wiring_(std::move(wiring)),
+      raft_thread_(options_.tick_ms, wiring_.loop) {}
 
 // ---- Starting
 
@@ -59,27 +62,31 @@ Status Replica::start(const Role& role) {
   start.options.raft.id = role.identity.id;
   if (start.options.raft.seed == 1) start.options.raft.seed = make_node_id().value;
   start.identity = role.identity;
+  const Suspicion suspicion = read_suspicion(options_.data_dir);
+  start.integrity.damage = suspicion.damage;
+  start.integrity.problem = suspicion.dispute;
   if (role.link != nullptr) role.link->prepare(&start);
   if (Status s = start_log(start.identity.id); !s.ok()) return s;
-  if (Status s = recover_node(&start, role.salvages); !s.ok()) return s;
+  if (Status s = recover_node(&start); !s.ok()) return s;
   const Result<uint64_t> rules_change = find_rules_change(log_store_, machine_->applied_index());
   if (!rules_change) return rules_change.status();
   build_workers(start.identity.id, role);
   engine_->gate().expect_rules_change(*rules_change);
   start.applied = AppliedReport::of(machine_.get());
-  TransportPort* const peers = role.link != nullptr ? role.link : process_.peers;
-  const Ports ports{process_.clock,   &raft_thread_, log_thread_.get(), apply_thread_.get(), peers,
-                    snapshots_.get(), this};
+  TransportPort* const peers = role.link != nullptr ? role.link : wiring_.peers;
+  const Ports ports{&services_->clock, &raft_thread_, log_thread_.get(), apply_thread_.get(), peers,
+                    snapshots_.get(),  this,          &*repair_};
   node_ = std::make_unique<Node>(std::move(start), ports);
   if (role.link != nullptr) {
     role.link->attach(node_.get());
   } else {
     controller_ =
-        &node_->supervise<Controller>(role.cluster, make_cluster_id(), process_.on_topology);
+        &node_->supervise<Controller>(role.cluster, make_cluster_id(), wiring_.on_topology);
   }
+  repair_->mender().set_alone(node_->is_alone());
   if (role.is_removed) node_->on_removed();
   metrics_ =
-      std::make_unique<NodeMetrics>(options_.metrics, process_.peer_metrics,
+      std::make_unique<NodeMetrics>(options_.metrics, wiring_.peer_metrics,
                                     controller_ != nullptr ? &controller_->monitor() : nullptr,
                                     options_.has_etcd_metrics && options_.group == 0);
   if (node_->failed()) return {Code::kCorrupt, "the recorded membership is damaged"};
@@ -95,14 +102,15 @@ Status Replica::start_log(raft::NodeId self) {
   callbacks.loaded = [this](raft::EntriesLoaded loaded) {
     post([loaded = std::move(loaded)](Node& node) mutable { node.on_loaded(std::move(loaded)); });
   };
-  callbacks.fatal = process_.fatal;
-  callbacks.contain = process_.contain;
-  log_thread_ = std::make_unique<LogThread>(&log_store_, self, process_.log_writer, process_.pool,
+  callbacks.fatal = std::bind_front(&Replica::on_failure, this);
+  callbacks.on_failed_read = std::bind_front(&Replica::on_failed_read, this);
+  callbacks.contain = wiring_.contain;
+  log_thread_ = std::make_unique<LogThread>(&log_store_, self, wiring_.log_writer, &services_->pool,
                                             std::move(callbacks));
   return log_thread_->start();
 }
 
-Status Replica::recover_node(Start* start, bool salvages) {
+Status Replica::recover_node(Start* start) {
   if (Status s = migrate_stores(&log_store_, &state_store_); !s.ok()) return s;
   // Open the state machine first. It rejects data from a newer version before recover() can change
   // the log.
@@ -110,73 +118,72 @@ Status Replica::recover_node(Start* start, bool salvages) {
       kv::StateMachine::open(&state_store_, options_.node.feature_level_max);
   if (!opened) return opened.status();
   machine_ = std::move(*opened);
-  state_store_.set_hints(process_.version_hints);
+  state_store_.set_hints(&services_->version_hints);
   machine_->observe_keys(&key_counts_);
   stores_.upgrade_state(machine_->feature_level(), &state_store_);
   Result<raft::Restored> restored =
       recover(&log_store_, &state_store_, options_.node.raft.entry_cache_bytes);
   if (!restored) return restored.status();
   if (Status s = raft::check_restored(start->options.raft, *restored); !s.ok()) return s;
-  // A write is acknowledged before the followers learn that it is committed, so the end of the log
-  // may hold acknowledged writes. The outcome of any other entry there is unknown to its client.
-  if (salvages) {
-    const bool is_first = options_.group == 0;  // its mark covers the others
-    if (Status s = is_first ? mark_salvaged(options_.data_dir) : Status(); !s.ok()) return s;
-    const raft::LogId last = restored->log.last();
-    KVS_LOG(kWarn, "server", "salvaging the log up to term={} index={}{}", last.term.value,
-            last.index.value, is_first ? ": " + options_.data_dir + " can never rejoin" : "");
-    restored->hard_state.commit = last.index;
-  }
   known_commit_ = restored->hard_state.commit;
   start->restored = std::move(*restored);
   start->restored.holdings = std::move(holdings_);
   return Status();
 }
 
+ApplyThread::Callbacks Replica::apply_callbacks() {
+  ApplyThread::Callbacks callbacks;
+  callbacks.applied = [this](const AppliedReport& r) {
+    stores_.upgrade_state(machine_->feature_level(), &state_store_);
+    raft_thread_.dispatch([this, r] { node_->on_applied(r); });
+  };
+  callbacks.advanced = [this](uint64_t revision) { watches_->advanced(revision); };
+  callbacks.compacting = [this](uint64_t revision) { watches_->await_live_scan(revision); };
+  callbacks.synced = [this](raft::LogId durable) {
+    post([durable](Node& node) { node.on_state_synced(durable); });
+  };
+  callbacks.hashed = [this](uint64_t index, const Result<kv::StateHash>& hash) {
+    post([index, hash](Node& node) {
+      hash ? node.on_state_hash(*hash) : node.on_hash_failed(index);
+    });
+    if (kv::is_damage(hash.status())) return on_failed_read(hash.status());
+    if (!hash) KVS_LOG(kWarn, "state", "cannot hash a checkpoint: {}", hash.status().to_string());
+  };
+  callbacks.on_failed_read = std::bind_front(&Replica::on_failed_read, this);
+  callbacks.fatal = std::bind_front(&Replica::on_failure, this);
+  return callbacks;
+}
+
 // Creates the parts that do the node's I/O. start_threads() starts them.
 void Replica::build_workers(raft::NodeId self, const Role& role) {
-  const FatalFn& fatal = process_.fatal;
+  const FailedReadFn failed_read = std::bind_front(&Replica::on_failed_read, this);
   kv::WatchLimits watch_limits;
   watch_limits.lag_bytes_max = options_.limits.watch_lag_bytes_max;
   watches_ = std::make_unique<WatchService>(&state_store_, machine_.get(),
-                                            options_.limits.watches_max, watch_limits, fatal);
+                                            options_.limits.watches_max, watch_limits, failed_read);
   engine_ = std::make_unique<Engine>(
       Engine::Parts{&raft_thread_, &state_store_, machine_.get(), &key_counts_, watches_.get(),
-                    process_.clock, process_.budgets, process_.gate_resources,
-                    options_.metrics_text, fatal, options_.audit, role.owner, process_.pool},
+                    &services_->clock, &services_->budgets, &services_->gate_resources,
+                    options_.metrics_text, failed_read, options_.audit, role.owner,
+                    &services_->pool},
       options_);
-  holdings_writer_.emplace(process_.pool);
-  backup_search_.emplace(process_.pool);
-  const auto report = [this](const kv::StateHash& hash) {
-    post([hash](Node& node) { node.on_part_hash(hash); });
-  };
-  StoreVerifier* const verifier =
-      &verifier_.emplace(&log_store_, &state_store_, process_.pool, report, fatal);
-  apply_thread_ = std::make_unique<ApplyThread>(
-      &state_store_, machine_.get(), process_.pool,
-      ApplyThread::Callbacks{[this](const AppliedReport& r) {
-                               stores_.upgrade_state(machine_->feature_level(), &state_store_);
-                               raft_thread_.dispatch([this, r] { node_->on_applied(r); });
-                             },
-                             [this](uint64_t revision) { watches_->advanced(revision); },
-                             [this](uint64_t revision) { watches_->await_live_scan(revision); },
-                             [this](raft::LogId durable) {
-                               post([durable](Node& node) { node.on_state_synced(durable); });
-                             },
-                             [this](const kv::StateHash& hash) {
-                               post([hash](Node& node) { node.on_state_hash(hash); });
-                             },
-                             std::bind_front(&StoreVerifier::verify, verifier), fatal});
+  holdings_writer_.emplace(&services_->pool);
+  backup_search_.emplace(&services_->pool);
+  repair_.emplace(
+      options_.data_dir, &log_store_, &state_store_, machine_.get(), services_,
+      [this] { return apply_thread_->sync_now().status(); }, std::bind_front(&Replica::post, this));
+  apply_thread_ = std::make_unique<ApplyThread>(&state_store_, machine_.get(), &*repair_,
+                                                &services_->pool, apply_callbacks());
   SnapshotStreams::Parts parts;
   parts.raft_thread = &raft_thread_;
-  parts.transport = process_.transport;
+  parts.transport = &services_->transport;
   parts.state = &state_store_;
   parts.apply = apply_thread_.get();
   parts.log = log_thread_.get();
-  parts.pool = process_.pool;
+  parts.pool = &services_->pool;
   parts.self = self;
   parts.link = role.link;
-  parts.slots = process_.snapshot_slots;
+  parts.slots = services_->snapshot_slots;
   parts.chunk_timeout_ms = options_.snapshot_chunk_timeout_ms;
   parts.finish_timeout_ms = options_.snapshot_finish_timeout_ms;
   parts.cluster = [this] {
@@ -185,7 +192,7 @@ void Replica::build_workers(raft::NodeId self, const Role& role) {
   };
   parts.is_host_only = [this] { return engine_->is_host_only(); };
   parts.on_feature_level = [this](uint32_t level) { stores_.upgrade_state(level, &state_store_); };
-  parts.fatal = fatal;
+  parts.on_failed_read = failed_read;
   snapshots_ = std::make_unique<SnapshotStreams>(std::move(parts));
 }
 
@@ -194,11 +201,12 @@ void Replica::start_threads() {
   node_->share_sessions(engine_->gate().sessions());
   apply_thread_->start();
   snapshots_->start(node_.get());
-  if (controller_ != nullptr) process_.on_controller(controller_);
+  if (controller_ != nullptr) wiring_.on_controller(controller_);
   raft_thread_.start(node_.get(), [this] {
-    metrics_->update(*node_, *engine_, process_.clock->now_ms());
+    metrics_->update(*node_, *engine_, services_->clock.now_ms());
+    repair_->mender().set_alone(node_->is_alone());
     engine_->after_round(*node_);
-    process_.after_round(*node_);
+    wiring_.after_round(*node_);
   });
   is_running_ = true;
 }
@@ -224,6 +232,8 @@ uint64_t Replica::disk_bytes_for_deletes() const {
 }
 
 void Replica::on_disk_use(const DiskUse& use, const DiskPressure& pressure) {
+  watch_files();
+  repair_->views().expire();
   engine_->set_disk_low(pressure.is_low);
   if (pressure.is_low) release_idle_views(&engine_->view_holders());
   raft_thread_.post_lazily([this, use, pressure] {
@@ -241,22 +251,58 @@ void Replica::search_backups_if_due() {
   const wire::ClusterId cluster = node_->identity().cluster;
   // Keyspaces search at different moments, so that they need few threads of the pool.
   const uint64_t offset_ms = kBackupSearchIntervalMs * cluster[0] / 256;
-  const uint64_t interval = (process_.clock->now_ms() + offset_ms) / kBackupSearchIntervalMs;
+  const uint64_t interval = (services_->clock.now_ms() + offset_ms) / kBackupSearchIntervalMs;
   if (std::exchange(backup_search_interval_, interval) == interval) return;
   backup_search_->replace([this, cluster] {
     const Result<uint64_t> time =
-        options_.find_backup_time(state_store_, cluster, process_.clock->wall_ms());
+        options_.find_backup_time(state_store_, cluster, services_->clock.wall_ms());
     if (time) return post([time_ms = *time](Node& node) { node.on_backup_time(time_ms); });
-    if (is_fatal_state_error(time.status().code())) on_fatal(time.status());
+    if (kv::is_damage(time.status())) on_failed_read(time.status());
   });
 }
 
 void Replica::save_holdings(std::vector<raft::Holding> holdings) {
   holdings_writer_->replace([this, holdings = std::move(holdings)] {
     const Status written = write_holdings(options_.data_dir, holdings);
-    if (written.code() == Code::kIo) return on_fatal(written);  // the disk can no longer be trusted
+    if (written.code() == Code::kIo)
+      return on_failure(written);  // the disk can no longer be trusted
     if (!written.ok()) KVS_LOG(kWarn, "server", "{}", written.to_string());
   });
+}
+
+Status Replica::forget_holdings() {
+  holdings_writer_->stop();
+  return remove_durable_file(options_.data_dir, layout::kHoldings);
+}
+
+Status Replica::check_files() const {
+  Status status = stores_.check_in_place();
+  if (status.ok()) status = log_store_.check_files();
+  if (status.ok()) status = state_store_.check_files();
+  return status.code() == Code::kCorrupt ? status : Status();
+}
+
+// An idle replica acknowledges nothing, so it need not spend the system calls.
+void Replica::watch_files() {
+  const uint64_t now_ms = services_->clock.now_ms(), index = machine_->applied_index();
+  if (std::exchange(watched_index_, index) == index && now_ms < next_watch_ms_) return;
+  next_watch_ms_ = now_ms + kIdleFileCheckMs;
+  const Status found = check_files();
+  if (found.ok() && !has_lost_files_) return;
+  has_lost_files_ = true;
+  post([problem = found.message()](Node& node) { node.on_lost_files(problem); });
+}
+
+// If the files are gone, a stop would lose what only this process still has.
+void Replica::on_failure(const Status& why) {
+  const Status found = engine_ ? check_files() : Status();
+  if (found.ok()) return wiring_.fatal(why);
+  has_lost_files_ = true;
+  post([problem = found.message()](Node& node) { node.on_lost_files(problem); });
+}
+
+void Replica::on_failed_read(const Status& why) {
+  post([why](Node& node) { node.on_failed_read(why); });
 }
 
 void Replica::cancel_streams() {
@@ -278,28 +324,29 @@ void Replica::begin_drain() {
 void Replica::end_drain(uint64_t deadline_ms) {
   if (!is_running_) return;
   auto may_stop = std::make_shared<std::atomic<bool>>(false);
-  wait_until(deadline_ms - std::min(deadline_ms, process_.clock->now_ms()), [&] {
+  wait_until(deadline_ms - std::min(deadline_ms, services_->clock.now_ms()), [&] {
     post([may_stop](const Node& node) { *may_stop = node.may_stop(); });
     return may_stop->load();
   });
   fail(Status(Code::kClosed, "the node is shutting down"));
-  *process_.stop_step = "the cancellation of watches";
+  *wiring_.stop_step = "the cancellation of watches";
   cancel_streams();
 }
 
 void Replica::stop_serving() {
-  *process_.stop_step = "the plugin statistics";
+  *wiring_.stop_step = "the plugin statistics";
   log_statistics("log", log_store_);
   log_statistics("state", state_store_);
-  *process_.stop_step = "the access checks";
+  *wiring_.stop_step = "the access checks";
   if (engine_) engine_->stop();
-  *process_.stop_step = "the watches";
+  *wiring_.stop_step = "the watches";
   if (watches_) watches_->stop();
   if (snapshots_) snapshots_->begin_stop();
+  if (repair_) repair_->mender().stop();
 }
 
 void Replica::stop_threads() {
-  std::atomic<const char*>& step = *process_.stop_step;
+  std::atomic<const char*>& step = *wiring_.stop_step;
   step = "the snapshot streams";
   if (snapshots_) snapshots_->stop();
   step = "the raft thread";
@@ -308,7 +355,7 @@ void Replica::stop_threads() {
   if (apply_thread_) apply_thread_->stop();
   step = "the state hasher";
   if (apply_thread_) apply_thread_->stop_hashing();
-  verifier_.reset();
+  repair_.reset();
   step = "the search for backups";
   if (backup_search_) backup_search_->stop();
   step = "the writer of acknowledged.json";
@@ -330,9 +377,9 @@ void Replica::release() {
 }
 
 void Replica::close() {
-  *process_.stop_step = "the closing of the state store";
+  *wiring_.stop_step = "the closing of the state store";
   state_store_.close();
-  *process_.stop_step = "the closing of the log store";
+  *wiring_.stop_step = "the closing of the log store";
   log_store_.close();
 }
 

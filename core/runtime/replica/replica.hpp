@@ -18,36 +18,28 @@
 #include "runtime/replica/apply_thread.hpp"
 #include "runtime/replica/log_thread.hpp"
 #include "runtime/replica/node_metrics.hpp"
-#include "runtime/stores/restore_file.hpp"
+#include "runtime/replica/services.hpp"
 #include "runtime/replica/snapshot_streams.hpp"
+#include "runtime/stores/restore_file.hpp"
 #include "runtime/stores/store_opener.hpp"
-#include "runtime/replica/store_verifier.hpp"
 #include "runtime/thread_pool.hpp"
 
 namespace kvstore::node::runtime {
 
 class Replica final : private ObserverPort {
  public:
-  // The services of the process. They outlive the replica.
-  struct Process {
-    const ReplicaOptions* options;
-    Clock* clock;
+  // How a replica is connected to its owner.
+  struct Wiring {
     TransportPort* peers;
-    plugin::Transport* transport;
-    PeerMetrics* peer_metrics;  // null except in `default`
-    EngineBudgets* budgets;
-    kv::VersionHints* version_hints;
-    GateResources* gate_resources;
-    ThreadPool* pool;
+    PeerMetrics* peer_metrics;            // null except in `default`
     std::atomic<const char*>* stop_step;  // see Server::stop_step()
-    std::shared_ptr<SnapshotSlots> snapshot_slots;
     // These three are as in ObserverPort.
     std::function<void(const NodeView&)> on_view;
     std::function<Status(const Identity&)> save_identity;
     FatalFn fatal;
     // These two are called only in `default`.  The second precedes the first round.
-    TopologyPublisher::Observer on_topology;
-    std::function<void(Controller*)> on_controller;
+    TopologyPublisher::Observer on_topology = nullptr;
+    std::function<void(Controller*)> on_controller = nullptr;
     std::function<void(const Node&)> after_round = [](const Node&) {};
     // Where one of these is null, the replica has its own thread.
     RaftLoop* loop = nullptr;
@@ -55,7 +47,8 @@ class Replica final : private ObserverPort {
     StoredLog::Contain contain = nullptr;
   };
 
-  explicit Replica(Process process);
+  // `options` and `services` must outlive it.
+  Replica(const ReplicaOptions& options, Services* services, Wiring wiring);
 
   // ---- Starting
 
@@ -70,8 +63,6 @@ class Replica final : private ObserverPort {
     Identity identity = {};
     ClusterOptions cluster = {};
     bool is_removed = false;
-    // In all:
-    bool salvages = false;  // commits the whole log
     // In any other keyspace:
     ReplicaLink* link = nullptr;
     std::weak_ptr<void> owner = {};  // see Engine::Parts
@@ -83,7 +74,6 @@ class Replica final : private ObserverPort {
 
   // ---- Running. [any-thread]
 
-  const Process& process() const { return process_; }
   RaftThread& raft_thread() { return raft_thread_; }
   Engine* engine() const { return engine_.get(); }  // null before start()
   // Runs `fn` on the raft thread.
@@ -105,6 +95,12 @@ class Replica final : private ObserverPort {
     bool is_bystander;  // see DiskReserve
   };
   void on_disk_use(const DiskUse& use, const DiskPressure& pressure);
+  // CORRUPT if the files that receive writes were deleted, moved or unmounted.
+  Status check_files() const;
+  // Returns true from then on.
+  bool has_lost_files() const { return has_lost_files_; }
+  // [raft-thread] What the members had acknowledged says nothing about a recovered cluster.
+  Status forget_holdings();
   // Ends the watches and downloads.
   void cancel_streams();
   // Ends the transfers of snapshots, at their next chunk.
@@ -131,19 +127,24 @@ class Replica final : private ObserverPort {
 
  private:
   Status start_log(raft::NodeId self);
-  Status recover_node(Start* start, bool salvages);
+  Status recover_node(Start* start);
+  ApplyThread::Callbacks apply_callbacks();
   void build_workers(raft::NodeId self, const Role& role);
   void start_threads();
   void search_backups_if_due();
+  void watch_files();
+  void on_failure(const Status& why);
+  void on_failed_read(const Status& why);
 
-  void on_view(const NodeView& view) override { process_.on_view(view); }
+  void on_view(const NodeView& view) override { wiring_.on_view(view); }
   void on_local_reads(const LocalReads& reads) override { engine_->publish(reads); }
-  Status save_identity(const Identity& joined) override { return process_.save_identity(joined); }
+  Status save_identity(const Identity& joined) override { return wiring_.save_identity(joined); }
   void save_holdings(std::vector<raft::Holding> holdings) override;
-  void on_fatal(const Status& why) override { process_.fatal(why); }
+  void on_fatal(const Status& why) override { wiring_.fatal(why); }
 
-  const Process process_;
   const ReplicaOptions& options_;
+  Services* const services_;
+  const Wiring wiring_;
   std::vector<raft::Holding> holdings_;  // between claim() and start()
   raft::Index known_commit_;             // at the start
 
@@ -162,11 +163,13 @@ class Replica final : private ObserverPort {
   std::unique_ptr<Node> node_;
   Controller* controller_ = nullptr;  // owned by the Node; null except in `default`
   std::unique_ptr<NodeMetrics> metrics_;
-  std::optional<StoreVerifier> verifier_;
+  std::optional<RepairTools> repair_;
   std::optional<TaskQueue> holdings_writer_;
   std::optional<TaskQueue> backup_search_;
   uint64_t backup_search_interval_ = UINT64_MAX;  // in which the last search began
   std::atomic<uint64_t> keyspace_bytes_{0};       // of its keys and values; 0 in `default`
+  std::atomic<bool> has_lost_files_{false};
+  uint64_t watched_index_ = 0, next_watch_ms_ = 0;  // [disk-thread]
   bool copies_values_ = false;
   bool is_running_ = false;
 };

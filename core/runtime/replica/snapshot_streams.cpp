@@ -10,6 +10,7 @@
 #include "base/log.hpp"
 #include "node/outgoing_snapshot.hpp"
 #include "runtime/clock.hpp"
+#include "runtime/replica/apply_thread.hpp"
 #include "runtime/stores/restore_pairs.hpp"
 #include "wire/snapshot_stream.hpp"
 
@@ -128,7 +129,7 @@ void SnapshotStreams::send(raft::NodeId peer, raft::Term term) {
 }
 
 Status SnapshotStreams::handle_read_error(const Status& why) {
-  if (is_fatal_state_error(why.code())) parts_.fatal(why);
+  if (kv::is_damage(why)) parts_.on_failed_read(why);
   return why;
 }
 

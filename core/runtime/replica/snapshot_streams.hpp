@@ -9,14 +9,16 @@
 #include "controller/replicas/replica_link.hpp"
 #include "node/node.hpp"
 #include "node/ports.hpp"
+#include "plugin/state_store.hpp"
 #include "plugin/transport.hpp"
 #include "runtime/fatal.hpp"
 #include "runtime/raft_thread.hpp"
-#include "runtime/replica/apply_thread.hpp"
 #include "runtime/replica/log_thread.hpp"
 #include "runtime/thread_pool.hpp"
 
 namespace kvstore::node::runtime {
+
+class ApplyThread;
 
 // A process has one outgoing and one incoming stream at a time, whatever its number of replicas.
 struct SnapshotSlots {
@@ -37,7 +39,7 @@ class SnapshotStreams : public SnapshotPort {
     std::function<bool()> is_host_only;
     // Gets the feature level of an incoming snapshot, or 0, before it is staged.
     std::function<void(uint32_t)> on_feature_level;
-    FatalFn fatal;  // called if the local state cannot be read
+    FailedReadFn on_failed_read;
     raft::NodeId self;
     const ReplicaLink* link = nullptr;  // null in `default`
     // Shared with the restore, which may outlive this object while it waits to be installed.

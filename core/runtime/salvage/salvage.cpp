@@ -1,7 +1,7 @@
 #include "runtime/salvage/salvage.hpp"
 
+#include <algorithm>
 #include <filesystem>
-#include <fstream>
 #include <optional>
 #include <set>
 
@@ -9,172 +9,225 @@
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/file.h>
-#include <unistd.h>
 
 #include "base/log.hpp"
-#include "runtime/disk/ballast.hpp"
 #include "data_dir/damage_mark.hpp"
-#include "data_dir/durable_file.hpp"
-#include "data_dir/identity_file.hpp"
-#include "runtime/server.hpp"
-#include "seal/sealed_file.hpp"
-#include "wire/disk_file.hpp"
-#include "wire/old_data.hpp"
+#include "data_dir/layout.hpp"
+#include "data_dir/node_files.hpp"
+#include "runtime/conversion/conversion.hpp"
+#include "runtime/conversion/staged_stores.hpp"
+#include "runtime/disk/startup_checks.hpp"
+#include "runtime/keyspaces/hosted_replica.hpp"
+#include "runtime/salvage/replica_salvage.hpp"
+#include "runtime/salvage/tolerant_copy.hpp"
+#include "runtime/stores/replica_files.hpp"
 
-namespace kvstore::host {
+namespace kvstore::node::runtime {
 namespace {
 
 namespace fs = std::filesystem;
-namespace runtime = node::runtime;
 
-Status check_source(const std::string& data_dir, const SalvageRequest& request) {
-  const fs::path file = fs::absolute(request.file);
-  const auto identity = runtime::read_identity(data_dir);
-  if (!identity) return identity.status();
-  if (!*identity && fs::exists(data_dir + "/log"))
-    return invalid(data_dir + "/node.json is missing, and a salvage needs it");
-  if (!*identity || (*identity)->cluster == runtime::IdentityFile().cluster)
-    return invalid(data_dir + " has no data of a cluster");
-  if (fs::exists(file)) return invalid(file.string() + " already exists");
-  if (*fs::relative(file, data_dir).begin() != "..")
-    return invalid(file.string() + " must be outside the data directory");
-  if (request.accepts_damage) return Status();
-  return request.keyspace.empty() ? runtime::check_not_damaged(data_dir, /*salvages=*/true)
-                                  : runtime::check_keyspace_not_damaged(data_dir, request.keyspace);
-}
+class Salvage {
+ public:
+  Salvage(const ProcessOptions& options, const SalvageRequest& request, const SalvageReport& report)
+      : process_(options),
+        request_(request),
+        report_(report),
+        options_(with_old_plugins(options)) {}
+  Salvage(const Salvage&) = delete;
+  ~Salvage() { (void)remove_folder(work_); }
 
-// The copy must be writable even if the original is not.
-void copy_tree(const fs::path& from, const fs::path& to) {
-  if (!fs::is_directory(from)) {
-    fs::copy_file(from, to);
-    return fs::permissions(to, fs::perms::owner_write, fs::perm_options::add);
+  Status run() {
+    if (Status s = open(); !s.ok()) return s;
+    if (!request_.keyspace.empty()) return save(request_.keyspace, request_.file);
+    std::vector<std::pair<std::string, Status>> outcomes;
+    outcomes.emplace_back(kDefaultKeyspace, save(std::string(kDefaultKeyspace), request_.file));
+    for (const std::string& name : hosted_keyspaces())
+      outcomes.emplace_back(name, save(name, request_.file + '.' + name));
+    if (outcomes.size() == 1) return outcomes.front().second;
+    std::erase_if(outcomes, [](const auto& one) { return one.second.ok(); });
+    if (outcomes.empty()) return Status();
+    std::string problems;
+    for (const auto& [name, status] : outcomes)
+      problems +=
+          fmt::format("{}keyspace '{}': {}", problems.empty() ? "" : "; ", name, status.message());
+    return {outcomes.front().second.code(), problems};
   }
-  fs::create_directories(to);
-  for (const fs::directory_entry& entry : fs::directory_iterator(from))
-    copy_tree(entry, to / entry.path().filename());
-}
 
-void copy_replicas(const fs::path& from, const fs::path& to, const std::string& keyspace) {
-  for (const fs::directory_entry& replica : fs::directory_iterator(from)) {
-    if (replica.path().stem() == keyspace) copy_tree(replica, to / replica.path().filename());
-  }
-}
-
-void remove_damage_marks(const fs::path& copy, const fs::path& original) {
-  const Result<std::string> damage = runtime::damage_of(copy);
-  if (damage && !damage->empty())
-    KVS_LOG(kWarn, "server",
-            "ignoring the damage in {}, whose data may differ from the cluster's: {}",
-            original.string(), *damage);
-  fs::remove(copy / runtime::kDamageMarkName);
-  std::error_code has_none;
-  for (const fs::directory_entry& replica : fs::directory_iterator(copy / "replicas", has_none))
-    remove_damage_marks(replica, original / "replicas" / replica.path().filename());
-}
-
-// Copies only the stores that the keyspace needs, because the others may be large or unreadable.
-Status copy_node(const fs::path& from, const fs::path& to, const SalvageRequest& request) {
-  // DataDirLock would need write access.
-  const runtime::File lock(::open((from / "LOCK").c_str(), O_RDONLY | O_CLOEXEC));
-  if (lock.fd < 0 && errno != ENOENT) return runtime::io_error("cannot read", from / "LOCK");
-  if (lock.fd >= 0 && ::flock(lock.fd, LOCK_SH | LOCK_NB) != 0)
-    return {Code::kBusy, "a node is using " + from.string() + ": stop it first"};
-  std::set<fs::path> skipped{runtime::Ballast::kFileName, wire::kDiskFileName, "lost+found"};
-  if (!request.keyspace.empty()) skipped.insert({"log", "state"});
-  if (request.keyspace.empty() || request.skips_journal) skipped.insert("journal");
-  fs::create_directory(to);
-  for (const fs::directory_entry& entry : fs::directory_iterator(from)) {
-    const fs::path name = entry.path().filename();
-    if (name == "replicas") {
-      copy_replicas(entry, to / name, request.keyspace);
-    } else if (!skipped.contains(name) && !name.string().starts_with(wire::kOldDataPrefix)) {
-      copy_tree(entry, to / name);
+ private:
+  Status open() {
+    const Result<std::optional<IdentityFile>> found = read_identity(source_);
+    if (!found) return found.status();
+    node_ = found->value_or(IdentityFile());
+    if (!node_.id && layout::has(source_, layout::kLog))
+      return invalid(layout::path(source_, layout::kIdentity) +
+                     " is missing, and a salvage needs it");
+    if (node_.cluster == wire::ClusterId{}) return invalid(source_ + " has no data of a cluster");
+    std::error_code error;
+    const fs::path file = fs::absolute(request_.file, error);
+    if (*fs::relative(file, source_, error).begin() != "..")
+      return invalid(file.string() + " must be outside the data directory");
+    // DataDirLock would need write access.
+    lock_ = File(::open(layout::path(source_, layout::kLock).c_str(), O_RDONLY | O_CLOEXEC));
+    if (lock_.fd < 0 && errno != ENOENT) return io_error("cannot read the lock of", source_);
+    if (lock_.fd >= 0 &&
+        ::flock(lock_.fd, (request_.is_in_place ? LOCK_EX : LOCK_SH) | LOCK_NB) != 0)
+      return {Code::kBusy, "a node is using " + source_ + ": stop it first"};
+    if (Status s = check_identity(options_, process_.name, node_); !s.ok()) return s;
+    if (Status s = keys_.open(source_, &node_, process_.master_keys); !s.ok()) return s;
+    const std::string work = request_.file + ".work";
+    if (!fs::create_directory(work, error)) {
+      if (error) return io_error("cannot create", work, error);
+      return invalid(work + " already exists: delete it if an interrupted salvage has left it");
     }
+    work_ = work;
+    if (!request_.is_in_place) options_.data_dir = work_ + "/data";
+    files_ = read_replica_files(source_, node_.id, keys_.keyring(), node_.has_hosted);
+    return Status();
   }
-  if (request.accepts_damage) remove_damage_marks(to, from);
-  return runtime::write_durable_file(to, "SALVAGE", "");
-}
 
-Status write_snapshot(runtime::Server* server, const seal::KeyPtr& key, const fs::path& path) {
-  std::ofstream out(path, std::ios::binary);
-  std::optional<seal::FileWriter> encrypter;
-  if (key) encrypter.emplace(key);
-  const Status read = server->read_snapshot([&](Bytes piece) {
-    out << (encrypter ? encrypter->feed(piece) : piece);
-    return out ? Status() : runtime::io_error("cannot write", path);
-  });
-  if (!read.ok()) return read;
-  if (encrypter) out << encrypter->finish();
-  const runtime::File written(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  return out.flush() && ::fsync(written.fd) == 0 ? Status()
-                                                 : runtime::io_error("cannot write", path);
-}
-
-Status salvage_in(const fs::path& work, runtime::ProcessOptions options,
-                  const SalvageRequest& request) {
-  if (Status s = copy_node(options.data_dir, work / "data", request); !s.ok()) return s;
-  const seal::KeyPtr key = options.master_keys.key;
-  const std::string copy = work / "data", original = std::exchange(options.data_dir, copy);
-  options.bind_address = "127.0.0.1:0";
-  options.advertise_address.clear();
-  options.apis.clear();
-  options.salvaged_keyspace = request.keyspace;
-  options.node.disk_reserve_bytes = 0;
-  runtime::Server server(std::move(options));
-  Status status = server.start();
-  if (status.ok()) status = write_snapshot(&server, key, work / "snapshot");
-  server.stop();
-  if (!status.ok())
-    return {status.code(), boost::replace_all_copy(status.message(), copy, original)};
-  const fs::path file = fs::absolute(request.file);
-  fs::rename(work / "snapshot", file);
-  return runtime::make_durable_directory(file.parent_path());
-}
-
-Status salvage_one(runtime::ProcessOptions options, SalvageRequest request) {
-  if (request.keyspace == "default") request.keyspace.clear();
-  const std::string& file = request.file;
-  std::string work;
-  Status status;
-  try {
-    if (Status s = check_source(options.data_dir, request); !s.ok()) return s;
-    if (!fs::create_directory(file + ".work"))
-      return invalid(file +
-                     ".work already exists: delete it if an interrupted salvage has left it");
-    work = file + ".work";
-    status = salvage_in(work, std::move(options), request);
-  } catch (const fs::filesystem_error& error) {
-    status = {Code::kIo, error.what()};
+  // Also names the keyspaces that only other nodes can save.
+  std::set<std::string> hosted_keyspaces() const {
+    std::set<std::string> names;
+    if (!files_) {
+      const auto folders = layout::list_replicas(source_);
+      for (const auto& folder : folders ? *folders : std::vector<layout::ReplicaFolder>())
+        names.insert(folder.keyspace);
+      return names;
+    }
+    for (const Keyspace& keyspace : files_->record.catalog->keyspaces) {
+      std::set<std::string> nodes;
+      for (const ReplicaInfo& replica : keyspace.replicas) nodes.insert(replica.node_name);
+      if (choose_replica(keyspace.name).second) {
+        names.insert(keyspace.name);
+      } else if (nodes.erase(node_.name); !nodes.empty()) {
+        KVS_LOG(kWarn, "server", "this node has no replica of the keyspace {}: salvage it on {}",
+                keyspace.name, fmt::format("{}", fmt::join(nodes, ", ")));
+      } else if (!node_.former_id) {
+        names.insert(keyspace.name);  // its loss is an error
+      }
+    }
+    return names;
   }
-  std::error_code ignored;
-  fs::remove_all(work, ignored);
-  return status;
-}
+
+  // During a recovery, the survivor has the data until this node has completed its copy.
+  std::pair<const Keyspace*, raft::NodeId> choose_replica(const std::string& name) const {
+    const auto is_here = [this](raft::NodeId id) {
+      return id <= files_->record.newest_created && files_->folders.contains(id);
+    };
+    const Keyspace* keyspace = files_->record.catalog->find(name);
+    if (const Keyspace* old = files_->record.catalog->predecessor(name);
+        old != nullptr && old->group < keyspace->group &&
+        !is_here(keyspace->founders.members.front().id) &&
+        std::ranges::any_of(old->replicas, is_here, &ReplicaInfo::id))
+      keyspace = old;
+    raft::NodeId chosen;
+    if (keyspace == nullptr) return {nullptr, chosen};
+    for (const ReplicaInfo& replica : keyspace->replicas) {
+      if (is_here(replica.id) && (!chosen || replica.id < chosen)) chosen = replica.id;
+    }
+    return {keyspace, chosen};
+  }
+
+  Status save(const std::string& name, const std::string& file) {
+    if (std::error_code ignored; fs::exists(file, ignored))
+      return invalid(fs::absolute(file, ignored).string() + " already exists");
+    SalvagedReplica replica{options_, node_.cluster, node_.id, node_.name, work_};
+    std::string folder = source_;
+    if (name != kDefaultKeyspace) {
+      if (!files_) return files_.status();
+      const auto [keyspace, id] = choose_replica(name);
+      if (keyspace == nullptr) return keyspace_not_found(name);
+      if (!id) return invalid(fmt::format("this node has no replica of the keyspace '{}'", name));
+      folder = files_->folders.at(id);
+      replica = {replica_options(options_, *keyspace,
+                                 layout::replica_folder(options_.data_dir, name, id.value)),
+                 keyspace->cluster, id, node_.name, work_};
+    }
+    Status status = check_mark(name, folder);
+    if (status.ok()) status = prepare(folder, &replica);
+    if (status.ok()) status = write(replica, file);
+    if (!request_.is_in_place) (void)remove_folder(options_.data_dir);
+    return status;
+  }
+
+  Status check_mark(const std::string& name, const std::string& folder) const {
+    const Result<std::string> damage = final_damage_of(source_, name, folder);
+    if (!damage || damage->empty()) return damage.status();
+    if (!request_.accepts_damage) {
+      return corrupt(fmt::format(
+          "{} was found damaged ({}); try another node, or --salvage-damaged", folder, *damage));
+    }
+    KVS_LOG(kWarn, "server",
+            "ignoring the damage in {}, whose data may differ from the cluster's: {}", folder,
+            *damage);
+    return Status();
+  }
+
+  // Copies only the stores that the keyspace needs, because the others may be large.
+  Status prepare(const std::string& folder, SalvagedReplica* replica) const {
+    const std::string& dir = options_.data_dir;
+    const bool is_hosted = folder != source_;
+    Status status = request_.is_in_place
+                        ? mark_salvaged(source_)
+                        : copy_entries(folder, replica->options.data_dir,
+                                       {layout::kLog, layout::kState, layout::kConverting});
+    if (status.ok() && !request_.is_in_place) status = copy_node_files(source_, dir);
+    if (status.ok() && !request_.is_in_place && is_hosted)
+      status = copy_entries(
+          source_, dir,
+          {layout::kJournal, layout::kNewJournal, layout::kOldJournal, layout::kConverting});
+    if (status.ok() && files_) status = settle_staged_stores(dir, node_, keys_.keyring());
+    if (!status.ok() || !is_hosted) return status;
+    // The end of a conversion deletes the journal.
+    const Result<ReplicaFiles> settled = read_replica_files(dir, node_.id, keys_.keyring(), true);
+    if (settled && settled->has_journal && !request_.skips_journal) replica->journal = &options_;
+    return settled.status();
+  }
+
+  Status write(const SalvagedReplica& replica, const std::string& file) const {
+    const std::string temporary = work_ + "/snapshot";
+    const Result<Losses> losses =
+        salvage_replica(replica, keys_, process_.master_keys.key, temporary);
+    if (!losses) return in_source(losses.status());
+    std::error_code ignored;
+    if (Status s = rename_durably(temporary, fs::absolute(file, ignored)); !s.ok()) return s;
+    report_.on_saved(file);
+    for (const std::string& what : losses->descriptions)
+      report_.on_lost(replica.options.keyspace, in_source(corrupt(what)).message());
+    if (!losses->is_serious) return Status();
+    return corrupt(file + " has all that could be read, but lacks what is listed above");
+  }
+
+  // Errors name the files of the copy, which is about to be deleted.
+  Status in_source(const Status& status) const {
+    std::error_code ignored;
+    std::string text = status.message();
+    for (const std::string& copy :
+         {fs::weakly_canonical(fs::absolute(options_.data_dir, ignored), ignored).string(),
+          options_.data_dir}) {
+      if (!request_.is_in_place) boost::replace_all(text, copy, source_);
+    }
+    return {status.code(), text};
+  }
+
+  const ProcessOptions& process_;
+  const SalvageRequest& request_;
+  const SalvageReport& report_;
+  const std::string source_ = process_.replica.data_dir;
+  ReplicaOptions options_;  // of `default`, in the directory that is changed
+  File lock_;
+  IdentityFile node_;
+  KeyringFile keys_;
+  Result<ReplicaFiles> files_ = ReplicaFiles();
+  std::string work_;
+};
 
 }  // namespace
 
-Status salvage(const runtime::ProcessOptions& options, const SalvageRequest& request,
-               FunctionRef<void(const std::string& file)> on_saved) {
-  std::set<std::string> others;
-  std::error_code has_none;
-  for (const auto& replica : fs::directory_iterator(options.data_dir + "/replicas", has_none)) {
-    if (request.keyspace.empty()) others.insert(replica.path().stem());
-  }
-  Status first = salvage_one(options, request);
-  if (first.ok()) on_saved(request.file);
-  if (others.empty() || first.code() == Code::kBusy) return first;
-  std::vector<std::string> problems;
-  if (!first.ok()) problems.push_back("keyspace 'default': " + first.message());
-  for (const std::string& name : others) {
-    SalvageRequest one = request;
-    one.keyspace = name;
-    one.file += '.' + name;
-    const Status status = salvage_one(options, one);
-    if (status.ok()) on_saved(one.file);
-    if (!status.ok()) problems.push_back(fmt::format("keyspace '{}': {}", name, status.message()));
-    if (first.ok()) first = status;
-  }
-  return first.ok() ? first : Status(first.code(), fmt::to_string(fmt::join(problems, "; ")));
+Status salvage(const ProcessOptions& options, const SalvageRequest& request,
+               const SalvageReport& report) {
+  return Salvage(options, request, report).run();
 }
 
-}  // namespace kvstore::host
+}  // namespace kvstore::node::runtime

@@ -1,18 +1,28 @@
-// --salvage: saves a snapshot of a stopped node, and leaves its data directory unchanged.
+// --salvage: saves snapshots of a stopped node, with all that can be read.  No server runs.
 #pragma once
 
-#include "base/function_ref.hpp"
-#include "host/command_line.hpp"
+#include <functional>
+#include <string>
+
 #include "runtime/options.hpp"
+#include "runtime/salvage/request.hpp"
 
-namespace kvstore::host {
+namespace kvstore::node::runtime {
 
-// Runs an isolated node on a temporary copy of the directory, beside the file.  The snapshot
-// includes the whole log, and is encrypted with the node's master key if it has one.
-//
+struct SalvageReport {
+  std::function<void(const std::string& file)> on_saved;
+  // Describes something that a file lacks.  It follows on_saved().
+  std::function<void(const std::string& keyspace, const std::string& what)> on_lost;
+};
+
 // Unless the request names a keyspace, the file has `default`, and FILE.NAME each other keyspace of
-// the node.  One that fails is named in the error, and does not stop the others.
-Status salvage(const node::runtime::ProcessOptions& options, const SalvageRequest& request,
-               FunctionRef<void(const std::string& file)> on_saved);
+// the node.  Each includes the whole log, and is encrypted with the node's master key if it has
+// one.  A keyspace that fails, or loses more than history, is named in the error, and does not
+// stop the others.
+//
+// It works on one temporary copy at a time, beside the file, and leaves the directory unchanged.
+// In place, it marks the directory instead, which can then never rejoin its cluster.
+Status salvage(const ProcessOptions& options, const SalvageRequest& request,
+               const SalvageReport& report);
 
-}  // namespace kvstore::host
+}  // namespace kvstore::node::runtime

@@ -8,6 +8,7 @@
 
 #include "base/log_scope.hpp"
 #include "controller/replicas/replica_link.hpp"
+#include "data_dir/layout.hpp"
 #include "kv/apply/state_machine.hpp"
 #include "kv/commands/command_codec.hpp"
 #include "node/auth/verbs.hpp"
@@ -86,12 +87,8 @@ Status restore_stores(const Keyspace& keyspace, const StagedBackup& backup, plug
 
 }  // namespace
 
-std::string staging_folder(const std::string& data_dir, const Keyspace& keyspace) {
-  return fmt::format("{}/{}/{}", data_dir, wire::kKeyspaceRestoresName, keyspace.name);
-}
-
 bool has_staged_backup(const std::string& folder) {
-  return ::access((folder + '/' + wire::kRestoreFileName).c_str(), R_OK) == 0;
+  return ::access(layout::path(folder, layout::kRestoreSnapshot).c_str(), R_OK) == 0;
 }
 
 Status create_stores(const ReplicaOptions& options, const KeyringFile& keys,
@@ -100,7 +97,7 @@ Status create_stores(const ReplicaOptions& options, const KeyringFile& keys,
   StoreOpener stores;
   plugin::LogStore log;
   plugin::StateStore state;
-  Status status = remove_replica_folder(options.data_dir);
+  Status status = remove_folder(options.data_dir);
   if (status.ok()) status = stores.claim(options, /*is_fresh=*/true, /*restores=*/false);
   if (status.ok()) status = stores.open(options, keys, &log, &state);
   if (status.ok() && !backup.folder.empty()) {
@@ -116,7 +113,7 @@ Status create_stores(const ReplicaOptions& options, const KeyringFile& keys,
   state.close();
   log.close();
   if (status.code() != Code::kInvalid) return status;
-  const Status removed = remove_replica_folder(options.data_dir);
+  const Status removed = remove_folder(options.data_dir);
   return removed.ok() ? status : removed;
 }
 

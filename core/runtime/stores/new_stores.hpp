@@ -12,8 +12,7 @@
 
 namespace kvstore::node::runtime {
 
-// Returns where a restore command with --as-keyspace puts its files.
-std::string staging_folder(const std::string& data_dir, const Keyspace& keyspace);
+// `folder` is from layout::restore_folder().
 bool has_staged_backup(const std::string& folder);
 
 // The backup from which a replica restores its keyspace.

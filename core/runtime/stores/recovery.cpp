@@ -6,6 +6,7 @@
 
 #include "base/log.hpp"
 #include "plugin/slice.hpp"
+#include "runtime/stores/restore_file.hpp"
 #include "runtime/stores/stored_log.hpp"
 
 namespace kvstore::node::runtime {
@@ -36,10 +37,23 @@ Result<bool> holds(const plugin::LogStore& log, const kvs_log_state& state, raft
   return intact.ok() ? Result<bool>(false) : intact;
 }
 
-}  // namespace
+// Returns true if the state has made all damaged entries unnecessary, and they are gone now.
+bool drop_damaged_entries(plugin::LogStore* log, plugin::StateStore* state) {
+  const Result<kv::AppliedMark> mark = applied_mark(state);
+  const Result<kvs_log_state> extent = log->state();
+  if (!mark || !extent || mark->index <= extent->base.index) return false;
+  const Status damage = read_whole_log(*log, [](const raft::Entry&) { return Status(); });
+  const Result<uint64_t> term = log->term(std::min(mark->index, extent->last.index));
+  if (damage.code() != Code::kCorrupt || !term || *term != mark->term ||
+      !find_rules_change(*log, mark->index) || !state->sync())
+    return false;
+  KVS_LOG(kError, "repair", "{}; dropping the entries up to index {}, which the state has",
+          damage.message(), mark->index);
+  return log->compact({mark->term, std::min(mark->index, extent->last.index)}).ok();
+}
 
-Result<raft::Restored> recover(plugin::LogStore* log, plugin::StateStore* state,
-                               uint64_t cache_bytes) {
+Result<raft::Restored> reconcile(plugin::LogStore* log, plugin::StateStore* state,
+                                 uint64_t cache_bytes) {
   Result<kvs_log_state> found = log->state();
   if (!found) return found.status();
   kvs_log_state log_state = *found;
@@ -86,6 +100,16 @@ Result<raft::Restored> recover(plugin::LogStore* log, plugin::StateStore* state,
   });
   if (!read.ok()) return read;
   return out;
+}
+
+}  // namespace
+
+Result<raft::Restored> recover(plugin::LogStore* log, plugin::StateStore* state,
+                               uint64_t cache_bytes) {
+  Result<raft::Restored> restored = reconcile(log, state, cache_bytes);
+  if (restored.status().code() != Code::kCorrupt || !drop_damaged_entries(log, state))
+    return restored;
+  return reconcile(log, state, cache_bytes);
 }
 
 }  // namespace kvstore::node::runtime

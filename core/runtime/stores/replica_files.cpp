@@ -1,52 +1,21 @@
 #include "runtime/stores/replica_files.hpp"
 
-#include <cerrno>
-#include <charconv>
-#include <filesystem>
 #include <optional>
 #include <utility>
 
-#include <fmt/format.h>
-#include <unistd.h>
-
 #include "base/codec.hpp"
 #include "data_dir/durable_file.hpp"
+#include "data_dir/layout.hpp"
+#include "data_dir/node_files.hpp"
 #include "wire/checked_frame.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
 
-constexpr const char* kHostingFile = "keyspaces";
 // Both have the same layout.  A version that knows no journal must refuse a node that has one.
 constexpr uint8_t kFormatWithoutJournal = 1;
 constexpr uint8_t kFormatWithJournal = 2;
 constexpr Bytes kSealContext = "kvstore catalog";
-
-Status file_system_error(const char* doing, const std::string& path, std::error_code error) {
-  errno = error.value();
-  return io_error(doing, path);
-}
-
-// Returns kNoNode for a name that replica_folder() does not make, such as lost+found.
-raft::NodeId replica_of_folder(Bytes name) {
-  const size_t dot = name.find('.');
-  if (dot == Bytes::npos || !validate_keyspace_name(name.substr(0, dot)).ok()) return {};
-  const Bytes digits = name.substr(dot + 1);
-  raft::NodeId id;
-  std::from_chars(digits.begin(), digits.end(), id.value);
-  return digits == std::to_string(id.value) ? id : raft::kNoNode;
-}
-
-Status list_folders(const std::string& path, std::map<raft::NodeId, std::string>* folders) {
-  std::error_code error;
-  for (std::filesystem::directory_iterator it(path, error), end; !error && it != end;
-       it.increment(error)) {
-    if (const raft::NodeId id = replica_of_folder(it->path().filename().string()))
-      (*folders)[id] = it->path();
-  }
-  if (!error || error == std::errc::no_such_file_or_directory) return Status();
-  return file_system_error("cannot list", path, error);
-}
 
 // The catalog has password hashes.
 std::string seal_catalog(const seal::Keyring* keys, const std::string& catalog) {
@@ -65,11 +34,9 @@ std::optional<std::string> open_catalog(const seal::Keyring* keys, Bytes stored)
   return catalog;
 }
 
-Status read_record(const std::string& path, raft::NodeId node, const seal::Keyring* keys,
-                   ReplicaFiles* files) {
-  const Result<std::string> bytes = read_whole_file(path);
-  if (!bytes) return bytes.status();
-  const Result<Bytes> content = wire::checked_content(*bytes, path.c_str());
+Status parse_record(const std::string& path, Bytes bytes, raft::NodeId node,
+                    const seal::Keyring* keys, ReplicaFiles* files) {
+  const Result<Bytes> content = wire::checked_content(bytes, path.c_str());
   if (!content) return content.status();
   Decoder d(*content);
   const uint8_t format = d.u8();
@@ -93,13 +60,17 @@ Status read_record(const std::string& path, raft::NodeId node, const seal::Keyri
 Result<ReplicaFiles> read_replica_files(const std::string& data_dir, raft::NodeId node,
                                         const seal::Keyring* keys, bool has_hosted) {
   ReplicaFiles files;
-  if (Status s = list_folders(data_dir + "/replicas", &files.folders); !s.ok()) return s;
-  const std::string path = data_dir + "/" + kHostingFile;
-  if (::access(path.c_str(), F_OK) != 0 && errno == ENOENT) {
+  const Result<std::vector<layout::ReplicaFolder>> folders = layout::list_replicas(data_dir);
+  if (!folders) return folders.status();
+  for (const layout::ReplicaFolder& folder : *folders) files.folders[{folder.id}] = folder.path;
+  const std::string path = layout::path(data_dir, layout::kHostingRecord);
+  const Result<std::string> bytes = read_node_file(data_dir, layout::kHostingRecord);
+  if (bytes.status().code() == Code::kNotFound) {
     if (files.folders.empty() && !has_hosted) return files;
     return corrupt(path + " is missing, but this node has hosted keyspaces");
   }
-  if (Status s = read_record(path, node, keys, &files); !s.ok()) return s;
+  if (!bytes) return bytes.status();
+  if (Status s = parse_record(path, *bytes, node, keys, &files); !s.ok()) return s;
   return files;
 }
 
@@ -114,15 +85,14 @@ Status write_hosting_record(const std::string& data_dir, raft::NodeId node,
   e.varint(record.catalog->version);
   e.bytes(seal_catalog(keys, record.catalog->encode()));
   wire::append_checksum(&bytes);
-  return write_durable_file(data_dir, kHostingFile, bytes);
+  return write_node_file(data_dir, layout::kHostingRecord, bytes);
 }
 
 Status transfer_hosting_record(const std::string& data_dir, raft::NodeId former,
                                raft::NodeId node) {
-  const std::string path = data_dir + "/" + kHostingFile;
-  if (::access(path.c_str(), F_OK) != 0 && errno == ENOENT) return Status();
-  const Result<std::string> old = read_whole_file(path);
-  if (!old) return old.status();
+  const std::string path = layout::path(data_dir, layout::kHostingRecord);
+  const Result<std::string> old = read_node_file(data_dir, layout::kHostingRecord);
+  if (!old) return old.status().code() == Code::kNotFound ? Status() : old.status();
   const Result<Bytes> content = wire::checked_content(*old, path.c_str());
   if (!content) return content.status();
   Decoder d(*content);
@@ -133,18 +103,7 @@ Status transfer_hosting_record(const std::string& data_dir, raft::NodeId former,
   e.u64(node.value);
   e.raw(d.raw(d.remaining()));
   wire::append_checksum(&bytes);
-  return write_durable_file(data_dir, kHostingFile, bytes);
-}
-
-std::string replica_folder(const std::string& data_dir, const Keyspace& keyspace,
-                           raft::NodeId replica) {
-  return fmt::format("{}/replicas/{}.{}", data_dir, keyspace.name, replica.value);
-}
-
-Status remove_replica_folder(const std::string& path) {
-  std::error_code error;
-  std::filesystem::remove_all(path, error);
-  return error ? file_system_error("cannot delete", path, error) : Status();
+  return write_node_file(data_dir, layout::kHostingRecord, bytes);
 }
 
 }  // namespace kvstore::node::runtime

@@ -25,10 +25,6 @@ Status write_hosting_record(const std::string& data_dir, raft::NodeId node,
                             const seal::Keyring* keys, const HostingRecord& record,
                             bool has_journal);
 
-std::string replica_folder(const std::string& data_dir, const Keyspace& keyspace,
-                           raft::NodeId replica);
-// Succeeds if the folder does not exist.
-Status remove_replica_folder(const std::string& path);
 // Gives the file `keyspaces` to the new id of its node, if it exists and belongs to the former one.
 Status transfer_hosting_record(const std::string& data_dir, raft::NodeId former, raft::NodeId node);
 

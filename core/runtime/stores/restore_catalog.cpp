@@ -1,16 +1,15 @@
 #include "runtime/stores/restore_catalog.hpp"
 
-#include <fmt/format.h>
 #include <unistd.h>
 
 #include "controller/keyspaces/keyspace_settings.hpp"
 #include "controller/keyspaces/placement.hpp"
-#include "wire/cluster_restore.hpp"
-#include "wire/snapshot_file.hpp"
+#include "data_dir/layout.hpp"
+#include "data_dir/restore_plan.hpp"
 
 namespace kvstore::node::runtime {
 
-static_assert(wire::kRestoredKeyspacesMax == Catalog::kNodeReplicasMax);
+static_assert(kRestoredKeyspacesMax == Catalog::kNodeReplicasMax);
 
 Result<std::string> restored_catalog(const std::vector<std::string>& keyspaces,
                                      const std::string& data_dir, const wire::ClusterId& cluster,
@@ -23,7 +22,7 @@ Result<std::string> restored_catalog(const std::vector<std::string>& keyspaces,
   Catalog catalog;
   Placement placement(&catalog, hosts);
   for (const std::string& json : keyspaces) {
-    auth::Arguments arguments(json);
+    Arguments arguments(json);
     // It inherits no access rules: root of `default` must not gain a keyspace through a restore.
     Keyspace keyspace;
     keyspace.name = arguments.text("name").value_or("");
@@ -32,8 +31,8 @@ Result<std::string> restored_catalog(const std::vector<std::string>& keyspaces,
     if (status.ok()) status = arguments.finish();
     if (status.ok()) status = placement.create(keyspace, cluster, replicas, {}, self);
     if (!status.ok()) return corrupt("its plan has an invalid keyspace: " + status.message());
-    const std::string file = fmt::format("{}/{}/{}/{}", data_dir, wire::kKeyspaceRestoresName,
-                                         keyspace.name, wire::kRestoreFileName);
+    const std::string file =
+        layout::path(layout::restore_folder(data_dir, keyspace.name), layout::kRestoreSnapshot);
     if (::access(file.c_str(), R_OK) != 0) return corrupt(file + " is missing or unreadable");
   }
   placement.rebalance();  // otherwise this node would host and lead them all

@@ -10,33 +10,30 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
-#include <nlohmann/json.hpp>
 #include <unistd.h>
 
 #include "base/log.hpp"
+#include "data_dir/durable_file.hpp"
+#include "data_dir/layout.hpp"
+#include "data_dir/restore_plan.hpp"
 #include "kv/auth/records.hpp"
-#include "kv/mirror/event_log.hpp"
 #include "kv/mirror/state.hpp"
 #include "kv/records/catalog_record.hpp"
-#include "kv/records/lease_records.hpp"
-#include "kv/records/namespace_records.hpp"
+#include "kv/records/renewal_table.hpp"
 #include "kv/records/system_records.hpp"
 #include "kv/successor.hpp"
 #include "migration/format1.hpp"
 #include "runtime/auth/tokens.hpp"
-#include "data_dir/durable_file.hpp"
 #include "runtime/stores/restore_catalog.hpp"
 #include "runtime/stores/restore_pairs.hpp"
 #include "runtime/stores/state_migration.hpp"
 #include "seal/sealed_file.hpp"
-#include "wire/cluster_restore.hpp"
 #include "wire/replay_file.hpp"
 
 namespace kvstore::node::runtime {
 namespace {
 
 constexpr size_t kPieceBytes = 256 << 10;
-constexpr const char* kVotersName = "restore.voters";
 constexpr std::chrono::seconds kReplayReportInterval{2};
 
 // The directory is not the data directory if the file is for a keyspace of a running cluster.
@@ -102,14 +99,15 @@ Result<std::vector<std::string>> restore_file_names(const std::string& data_dir)
   for (std::filesystem::directory_iterator it(data_dir, error), end; !error && it != end;
        it.increment(error)) {
     std::string name = it->path().filename().string();
-    if (wire::is_restore_file(name) || name == kVotersName) names.push_back(std::move(name));
+    if (layout::kind_of(name) == layout::Kind::kRestore || name == layout::kRestoreVoters)
+      names.push_back(std::move(name));
   }
   if (error) return Status(Code::kIo, fmt::format("cannot read {}: {}", data_dir, error.message()));
   return names;
 }
 
 bool is_present(const std::string& data_dir, const char* name) {
-  return ::access((data_dir + "/" + name).c_str(), F_OK) == 0 || errno != ENOENT;
+  return !layout::lacks(data_dir, name);
 }
 
 // Handles a directory without a snapshot file. Other files are left from step 0 or step 6.
@@ -123,60 +121,44 @@ Status check_leftovers(const std::string& data_dir, bool first_start) {
                   data_dir, names->front()));
 }
 
-// The result is not an object if the plan cannot be read.
-nlohmann::json parse_plan(const std::string& folder) {
-  std::ifstream in(folder + "/" + wire::kRestorePlanName);
-  return nlohmann::json::parse(in, nullptr, /*allow_exceptions=*/false);
+// For the questions that may come before a plan is checked.  An unreadable plan has no options.
+RestorePlan plan_or_defaults(const std::string& folder) {
+  const Result<RestorePlan> plan = RestorePlan::read(folder);
+  return plan ? *plan : RestorePlan();
 }
 
 // Sets the revision and the changes that restore.json names for this file.
 Status read_plan(const std::string& data_dir, RestoreFile* file) {
-  const std::string path = data_dir + "/" + wire::kRestorePlanName;
   const uint64_t saved = file->header.revision;
   file->revision = saved + wire::kRevisionGap;
-  const bool has_changes = is_present(data_dir, wire::kRestoreChangesName);
-  if (!has_changes && !is_present(data_dir, wire::kRestorePlanName)) return Status();
-  const nlohmann::json plan = parse_plan(data_dir);
-  if (plan.contains("format") && plan["format"].is_number_unsigned() &&
-      plan["format"] > wire::kRestorePlanKeyspacesFormat)
-    return newer_format(path, plan["format"].get<uint64_t>(), wire::kRestorePlanKeyspacesFormat);
-  bool valid = plan.is_object() && plan.contains("changes") == has_changes;
-  const auto number = [&](const char* name) -> uint64_t {
-    const nlohmann::json::json_pointer pointer(name);
-    valid = valid && plan.contains(pointer) && plan[pointer].is_number_unsigned();
-    return valid ? plan[pointer].get<uint64_t>() : 0;
-  };
-  const uint64_t fingerprint = number("/file");
-  file->revision = number("/revision");
-  file->drops_users = valid && plan.contains("drop_users");
-  if (plan.contains("keyspaces")) {
-    for (const nlohmann::json& one : plan["keyspaces"]) file->keyspaces.push_back(one.dump());
+  const bool has_changes = is_present(data_dir, layout::kRestoreChanges);
+  if (!has_changes && !is_present(data_dir, layout::kRestorePlan)) return Status();
+  const Result<RestorePlan> plan = RestorePlan::read(data_dir);
+  if (plan.status().code() == Code::kIncompatible) return plan.status();
+  if (!plan || plan->changes.has_value() != has_changes || plan->fingerprint != file->fingerprint ||
+      plan->revision < saved || plan->revision > std::max(saved, kv::kBumpRevisionMax)) {
+    const std::string path = layout::path(data_dir, layout::kRestorePlan);
+    return invalid(
+        fmt::format("{} does not belong to {}: {}", path, file->path, restore_again(path)));
   }
-  if (has_changes) {
-    file->changes = {data_dir + "/" + wire::kRestoreChangesName,
-                     static_cast<uint32_t>(number("/changes/checksum")), number("/changes/last")};
+  file->revision = plan->revision;
+  file->drops_users = plan->drops_users;
+  file->keyspaces = plan->keyspaces.value_or(std::vector<std::string>());
+  if (const std::optional<RestorePlan::Changes>& changes = plan->changes) {
+    file->changes = {layout::path(data_dir, layout::kRestoreChanges), changes->checksum,
+                     changes->last_revision};
   }
-  if (valid && fingerprint == file->fingerprint && file->revision >= saved &&
-      file->revision <= std::max(saved, kv::kBumpRevisionMax))
-    return Status();
-  return invalid(
-      fmt::format("{} does not belong to {}: {}", path, file->path, restore_again(path)));
+  return Status();
 }
 
 Status read_voters(const std::string& data_dir, RestoreFile* file) {
-  const std::string path = data_dir + "/" + kVotersName;
+  const std::string path = layout::path(data_dir, layout::kRestoreVoters);
   std::stringstream text;
   text << std::ifstream(path, std::ios::binary).rdbuf();
   Result<raft::Configuration> voters = raft::Configuration::decode(text.str());
   if (!voters) return with_path(path, voters.status());
   file->voters = std::move(*voters);
   return Status();
-}
-
-Result<kv::AppliedMark> applied_mark(plugin::StateStore* state) {
-  Result<std::unique_ptr<kv::View>> view = state->open_view();
-  if (!view) return view.status();
-  return (*view)->applied();
 }
 
 // Replays the changes, raises the revision and syncs the state.
@@ -217,14 +199,8 @@ Result<std::string> bump_machine(Bytes encoded, uint64_t revision) {
 
 bool is_omitted(const RestoreFile& file, const wire::SnapshotPair& pair) {
   if (pair.table != kv::kTableSystem) return false;
-  // The catalog lists replicas of the old cluster, and only the catalog can change a store's quota.
-  if (pair.key == kv::kCatalogKey || pair.key == kv::kStoreUsageKey) return true;
-  if (pair.key == kv::kAlarmsKey) return true;                  // they concern the old cluster
-  if (pair.key.starts_with(kv::kLeaseTimePrefix)) return true;  // later keep-alives are missing
-  // The copy of a standby is a primary, and no mirror follows it yet.
-  if (pair.key == kv::kMirrorKey || pair.key == kv::kLineageKey ||
-      pair.key == kv::kEventBoundsKey || pair.key.starts_with(kv::kEventPrefix))
-    return true;
+  const kv::SystemRecord* record = kv::find_system_record(pair.key);
+  if (record != nullptr && record->in_restore == kv::Fate::kDropped) return true;
   return file.drops_users && pair.key.starts_with(kv::auth::kPrefix);
 }
 
@@ -278,7 +254,7 @@ Status put_lineage(plugin::Restore* restore, const RestoreFile& file, const Save
 Result<wire::SnapshotFileHeader> read_restore_header(const std::string& folder,
                                                      const seal::KeyPtr& key) {
   RestoreFile file;
-  file.path = folder + "/" + wire::kRestoreFileName;
+  file.path = layout::path(folder, layout::kRestoreSnapshot);
   file.key = key;
   wire::SnapshotFileReader reader;
   if (Status s = read_file(file, /*whole=*/false, &reader); !s.ok()) return s;
@@ -286,7 +262,7 @@ Result<wire::SnapshotFileHeader> read_restore_header(const std::string& folder,
 }
 
 Result<wire::SnapshotFileHeader> read_restore_header(const ProcessOptions& options) {
-  return read_restore_header(options.data_dir, options.master_keys.restore_key);
+  return read_restore_header(options.replica.data_dir, options.master_keys.restore_key);
 }
 
 bool is_first_member(const ProcessOptions& options) {
@@ -294,29 +270,26 @@ bool is_first_member(const ProcessOptions& options) {
 }
 
 // Each member of etcd has its own database, and the first one may have been behind.
-bool has_precedence(const ProcessOptions& options, const nlohmann::json& plan) {
-  return is_first_member(options) && !plan.contains("etcd_member");
+bool has_precedence(const ProcessOptions& options, const RestorePlan& plan) {
+  return is_first_member(options) && !plan.is_of_etcd_member;
 }
 
 // Returns the moment that this node announces.  The first member announces none if the operator
 // restored it by hand or chose the moment, because they may want an old one.
 Result<wire::BackupMoment> read_moment(const ProcessOptions& options) {
-  if (!is_present(options.data_dir, wire::kRestorePlanName)) return wire::BackupMoment();
-  const std::string path = options.data_dir + "/" + wire::kRestorePlanName;
-  const nlohmann::json plan = parse_plan(options.data_dir);
-  if (!plan.is_object())
+  if (!is_present(options.replica.data_dir, layout::kRestorePlan)) return wire::BackupMoment();
+  const Result<RestorePlan> plan = RestorePlan::read(options.replica.data_dir);
+  if (plan.status().code() == Code::kIncompatible) return plan.status();
+  if (!plan) {
+    const std::string path = layout::path(options.replica.data_dir, layout::kRestorePlan);
     return invalid(fmt::format("{} cannot be read: {}", path, restore_again(path)));
-  if (has_precedence(options, plan) && (!plan.contains("if_new") || plan.contains("chosen")))
+  }
+  if (has_precedence(options, *plan) && (!plan->if_new || plan->is_chosen))
     return wire::BackupMoment();
-  const auto number = [&](const char* name) -> uint64_t {
-    const nlohmann::json::json_pointer pointer(name);
-    return plan.contains(pointer) && plan[pointer].is_number_unsigned()
-               ? plan[pointer].get<uint64_t>()
-               : 0;
-  };
   // The plans of earlier releases have no moment.
-  const uint64_t revision = std::max(number("/moment/revision"), number("/changes/last"));
-  if (revision != 0) return wire::BackupMoment{revision, number("/moment/time_ms")};
+  const uint64_t revision =
+      std::max(plan->moment_revision, plan->changes.value_or(RestorePlan::Changes()).last_revision);
+  if (revision != 0) return wire::BackupMoment{revision, plan->moment_time_ms};
   const Result<wire::SnapshotFileHeader> header = read_restore_header(options);
   if (header) return wire::BackupMoment{header->revision, header->created_ms};
   KVS_LOG(kWarn, "restore", "this node's backup cannot be compared with those of the others: {}",
@@ -333,17 +306,24 @@ Status holds_data(const std::string& what) {
 
 }  // namespace
 
+Result<kv::AppliedMark> applied_mark(plugin::StateStore* state) {
+  Result<std::unique_ptr<kv::View>> view = state->open_view();
+  if (!view) return view.status();
+  return (*view)->applied();
+}
+
 bool awaits_restore_voters(const std::string& data_dir) {
-  return is_present(data_dir, wire::kRestoreFileName) && !is_present(data_dir, kVotersName);
+  return is_present(data_dir, layout::kRestoreSnapshot) &&
+         !is_present(data_dir, layout::kRestoreVoters);
 }
 
 Status save_restore_voters(const std::string& data_dir, const raft::Configuration& voters) {
-  return write_durable_file(data_dir, kVotersName, voters.encode());
+  return write_durable_file(data_dir, layout::kRestoreVoters, voters.encode());
 }
 
 Status defer_restore(ProcessOptions* options) {
   options->cluster.restore_cluster = [options](const raft::Configuration& voters) {
-    Status saved = save_restore_voters(options->data_dir, voters);
+    Status saved = save_restore_voters(options->replica.data_dir, voters);
     if (saved.ok()) options->on_restart_needed();
     return saved;
   };
@@ -355,8 +335,8 @@ Status defer_restore(ProcessOptions* options) {
 }
 
 Status check_may_join(const ProcessOptions& options, const wire::ClusterId& cluster) {
-  const nlohmann::json plan = parse_plan(options.data_dir);
-  if (plan.contains("if_new")) return Status();
+  const RestorePlan plan = plan_or_defaults(options.replica.data_dir);
+  if (plan.if_new) return Status();
   if (!has_precedence(options, plan)) {
     const Result<wire::SnapshotFileHeader> header = read_restore_header(options);
     if (!header || header->cluster != cluster) return Status();
@@ -365,11 +345,11 @@ Status check_may_join(const ProcessOptions& options, const wire::ClusterId& clus
       fmt::format("the backup in {0} was not restored, because other nodes still run cluster {1}: "
                   "to restore it, stop them and empty their data directories; to join them "
                   "instead, empty {0}",
-                  options.data_dir, cluster_id_text(cluster)));
+                  options.replica.data_dir, cluster_id_text(cluster)));
 }
 
 Status check_may_decrypt(const std::string& folder, const seal::KeyPtr& key) {
-  if (!key || parse_plan(folder).contains("allow_plaintext")) return Status();
+  if (!key || plan_or_defaults(folder).allows_plaintext) return Status();
   const Result<wire::SnapshotFileHeader> header = read_restore_header(folder, key);
   if (!header || !header->is_node_encrypted) return Status();
   return invalid(fmt::format(
@@ -380,9 +360,10 @@ Status check_may_decrypt(const std::string& folder, const seal::KeyPtr& key) {
 }
 
 Status check_restore_keys(const ProcessOptions& options) {
-  if (!is_present(options.data_dir, wire::kRestoreFileName)) return Status();
+  if (!is_present(options.replica.data_dir, layout::kRestoreSnapshot)) return Status();
   const MasterKeys& keys = options.master_keys;
-  if (Status s = keys.key ? Status() : check_may_decrypt(options.data_dir, keys.restore_key);
+  if (Status s =
+          keys.key ? Status() : check_may_decrypt(options.replica.data_dir, keys.restore_key);
       !s.ok())
     return s;
   const bool restores = options.cluster.initial_members.empty() || is_first_member(options);
@@ -390,29 +371,26 @@ Status check_restore_keys(const ProcessOptions& options) {
 }
 
 bool is_restore_of_etcd(const std::string& folder) {
-  return parse_plan(folder).contains("etcd");
+  return plan_or_defaults(folder).is_of_etcd;
 }
 
 std::string planned_settings(const std::string& folder) {
-  std::error_code ignored;  // the caller must not block on another kind of file
-  if (!std::filesystem::is_regular_file(folder + "/" + wire::kRestorePlanName, ignored))
-    return "{}";
-  const nlohmann::json plan = parse_plan(folder);
-  return plan.contains("settings") ? plan["settings"].dump() : "{}";
+  const std::string settings = plan_or_defaults(folder).settings;
+  return settings.empty() ? "{}" : settings;
 }
 
 Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir,
                                                      const IdentityFile* known, bool bootstrap,
                                                      seal::KeyPtr key, RestoreCheck may_continue) {
-  if (!is_present(data_dir, wire::kRestoreFileName)) {
+  if (!is_present(data_dir, layout::kRestoreSnapshot)) {
     if (Status s = check_leftovers(data_dir, known == nullptr); !s.ok()) return s;
     return std::optional<RestoreFile>();
   }
   RestoreFile found;
   found.key = std::move(key);
   found.may_continue = std::move(may_continue);
-  found.path = data_dir + "/" + wire::kRestoreFileName;
-  const bool has_voters = known != nullptr && is_present(data_dir, kVotersName);
+  found.path = layout::path(data_dir, layout::kRestoreSnapshot);
+  const bool has_voters = known != nullptr && is_present(data_dir, layout::kRestoreVoters);
   const bool creates = has_voters ? !known->restored_file : known == nullptr && bootstrap;
   wire::SnapshotFileReader reader;
   const Status read = read_file(found, /*whole=*/creates, &reader);
@@ -543,7 +521,7 @@ Status restore_cluster(const std::string& data_dir, const RestoreFile& file, con
 }
 
 Status remove_restore_file(const std::string& data_dir) {
-  if (Status s = remove_durable_file(data_dir, wire::kRestoreFileName); !s.ok()) return s;
+  if (Status s = remove_durable_file(data_dir, layout::kRestoreSnapshot); !s.ok()) return s;
   const Result<std::vector<std::string>> names = restore_file_names(data_dir);
   if (!names) return names.status();
   for (const std::string& name : *names) {
@@ -554,8 +532,8 @@ Status remove_restore_file(const std::string& data_dir) {
 
 void discard_restore_file(const std::string& data_dir) {
   std::error_code ignored;  // what remains is never used without --restore-on
-  if (parse_plan(data_dir).contains("keyspaces"))
-    std::filesystem::remove_all(data_dir + "/" + wire::kKeyspaceRestoresName, ignored);
+  if (plan_or_defaults(data_dir).keyspaces)
+    std::filesystem::remove_all(layout::path(data_dir, layout::kRestores), ignored);
   const Status removed = remove_restore_file(data_dir);
   KVS_LOG(kWarn, "restore", "the backup in {} is not used, because this node joined a cluster: {}",
           data_dir, removed.ok() ? "removed it" : removed.message());

@@ -1,4 +1,4 @@
-// Creates a new cluster from the snapshot file wire::kRestoreFileName in the data directory.
+// Creates a new cluster from the snapshot file layout::kRestoreSnapshot in the data directory.
 //
 // These steps become durable in order:
 // 0. kvstore-client writes restore.changes if there are any, then restore.json, then the snapshot
@@ -31,11 +31,11 @@
 #include <vector>
 
 #include "base/status.hpp"
+#include "data_dir/identity_file.hpp"
 #include "node/membership.hpp"
 #include "plugin/log_store.hpp"
 #include "plugin/state_store.hpp"
 #include "raft/types.hpp"
-#include "data_dir/identity_file.hpp"
 #include "runtime/options.hpp"
 #include "seal/cipher.hpp"
 #include "wire/snapshot_file.hpp"
@@ -75,6 +75,8 @@ struct RestoreFile {
   SnapshotSource source;               // if set, `path` is only a name
   std::vector<std::string> keyspaces;  // see restored_catalog()
 };
+
+Result<kv::AppliedMark> applied_mark(plugin::StateStore* state);
 
 // Returns true if there is a file to restore, and save_restore_voters() has not been called.
 bool awaits_restore_voters(const std::string& data_dir);

@@ -78,11 +78,15 @@ Status migrate_state(plugin::StateStore* state, StagePairs stage) {
   return Status();
 }
 
+Status migrate_state(plugin::StateStore* state) {
+  return migrate_state(state, [](auto* restore, auto pairs) { return put_pairs(restore, pairs); });
+}
+
 Status migrate_stores(plugin::LogStore* log, plugin::StateStore* state) {
   const Result<bool> is_old = needs_migration(state);
   if (!is_old || !*is_old) return is_old.status();
   if (Status s = drop_applied_entries(log, state); !s.ok()) return s;
-  return migrate_state(state, [](auto* restore, auto pairs) { return put_pairs(restore, pairs); });
+  return migrate_state(state);
 }
 
 }  // namespace kvstore::node::runtime

@@ -19,6 +19,7 @@ using StagePairs = FunctionRef<Status(plugin::Restore*, std::span<const wire::Sn
 // Converts the state unless it has the current format. `stage` writes the new pairs, as put_pairs()
 // does. Requires that the state has no readers yet.
 Status migrate_state(plugin::StateStore* state, StagePairs stage);
+Status migrate_state(plugin::StateStore* state);
 
 // Like migrate_state(), for the stores of a member. Also drops the applied entries of its log.
 Status migrate_stores(plugin::LogStore* log, plugin::StateStore* state);

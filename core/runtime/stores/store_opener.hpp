@@ -5,6 +5,7 @@
 #include <mutex>
 
 #include "base/status.hpp"
+#include "data_dir/layout.hpp"
 #include "plugin/log_store.hpp"
 #include "plugin/state_store.hpp"
 #include "runtime/disk/keyring_file.hpp"
@@ -23,11 +24,19 @@ class StoreOpener {
   Status open(const ReplicaOptions& options, const KeyringFile& keys, plugin::LogStore* log,
               plugin::StateStore* state);
   // For a single store, call these instead.  The journal is a log.
-  Status claim_log(const ReplicaOptions& options, bool may_create, const char* folder = "log");
+  Status claim_log(const ReplicaOptions& options, bool may_create,
+                   const char* folder = layout::kLog);
   Status claim_state(const ReplicaOptions& options, bool may_create);
   Status open_log(const ReplicaOptions& options, const KeyringFile& keys, plugin::LogStore* log);
   Status open_state(const ReplicaOptions& options, const KeyringFile& keys,
                     plugin::StateStore* state);
+  // Claims and opens a single store with KVS_STORAGE_SALVAGE, if its plugin knows that.
+  Status open_damaged(const ReplicaOptions& options, const KeyringFile& keys,
+                      plugin::LogStore* log);
+  Status open_damaged(const ReplicaOptions& options, const KeyringFile& keys,
+                      plugin::StateStore* state);
+  // See StorageDirectory::check_in_place().  [any-thread]
+  Status check_in_place() const;
   // Lets the state use its plugin's next format, if no earlier release supports a cluster of this
   // feature level.  A failure is only logged, because the older format works too.  [any-thread]
   void upgrade_state(uint32_t feature_level, plugin::StateStore* state);

@@ -66,6 +66,14 @@ Result<WritableLog::Extent> StoredLog::extent() const {
                 {{state->hard.term}, {state->hard.voted_for}, {state->hard.commit}}};
 }
 
+kv::LogEntry to_kv(const raft::Entry& e) {
+  static_assert(int(raft::EntryKind::kNoop) == int(kv::LogEntry::Kind::kNoop) &&
+                int(raft::EntryKind::kCommand) == int(kv::LogEntry::Kind::kCommand) &&
+                int(raft::EntryKind::kConfiguration) == int(kv::LogEntry::Kind::kConfiguration));
+  return {e.id.term.value, e.id.index.value, static_cast<kv::LogEntry::Kind>(e.kind),
+          e.data.view()};
+}
+
 Result<raft::Entry> entry_from_abi(const kvs_entry& e) {
   if (e.kind > static_cast<uint32_t>(raft::EntryKind::kConfiguration)) {
     return Status(Code::kCorrupt,

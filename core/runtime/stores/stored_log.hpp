@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "controller/replicas/journal.hpp"
+#include "kv/apply/state_machine.hpp"
 #include "plugin/log_store.hpp"
 
 namespace kvstore::node::runtime {
@@ -36,6 +37,8 @@ class StoredLog final : public WritableLog {
   std::vector<kvs_entry> entries_;  // scratch
 };
 
+// The result borrows the data of `e`.
+kv::LogEntry to_kv(const raft::Entry& e);
 // Converts an entry read from the log. CORRUPT on a checksum mismatch.
 Result<raft::Entry> entry_from_abi(const kvs_entry& e);
 // Passes all entries of the log to `visit`, after checking them and their order.

@@ -8,7 +8,7 @@ import json
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import BUILD, MIB, Cluster, Stream, basic, equal, fails, wait_for
+from harness import CLIENT, MIB, Cluster, Stream, basic, equal, fails, wait_for
 
 ALL = ["auth", "admin", "denied", "write", "read"]
 ROOT, APP = basic("root", "SECRET-1"), basic("app", "SECRET-2")
@@ -45,7 +45,7 @@ def summary(line):
 
 
 def search(*arguments, code=0):
-    done = subprocess.run([BUILD / "bin/kvstore-client", "audit", *map(str, arguments)],
+    done = subprocess.run([CLIENT, "audit", *map(str, arguments)],
                           capture_output=True, text=True)
     assert done.returncode == code, done
     return done

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from cryptography import x509
 
-from harness import BUILD, TIMEOUT, equal
+from harness import CLIENT, TIMEOUT, equal
 
 
 class Certs:
@@ -25,7 +25,7 @@ class Certs:
         shutil.rmtree(self.dir.parent)
 
     def run(self, arguments, code=0):
-        done = subprocess.run([BUILD / "bin/kvstore-client", "cert", *arguments.split()], umask=0,
+        done = subprocess.run([CLIENT, "cert", *arguments.split()], umask=0,
                               cwd=self.dir.parent, capture_output=True, text=True, timeout=TIMEOUT)
         assert done.returncode == code, done
         return done.stderr if code else done.stdout

@@ -17,7 +17,7 @@ import termios
 import threading
 
 from accounts import FAST_HASH
-from harness import BUILD, MIB, TIMEOUT, Cluster, Program, equal, wait_for
+from harness import CLIENT, MIB, TIMEOUT, Cluster, Program, equal, wait_for
 from harness.pki import Certificate, Pki, write
 from harness.relay import Relay
 
@@ -29,7 +29,7 @@ class Client:
     """Runs kvstore-client with fixed global options, and without a terminal."""
 
     def __init__(self, server, *flags, **environment):
-        self.command = [BUILD / "bin/kvstore-client", "--server", server, *map(str, flags)]
+        self.command = [CLIENT, "--server", server, *map(str, flags)]
         if "--timeout" not in flags:
             self.command += ["--timeout", f"{TIMEOUT}s"]
         self.environment = CLEAN | environment

@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from at_rest import PLUGINS, Key, containing, files, refusal, run
-from harness import BUILD, MIB, Cluster, equal, spawn, wait_for
+from harness import BUILD, CLIENT, MIB, Cluster, equal, spawn, wait_for
 
 ENGINES = [("log-file", "storage-leveldb"), ("storage-leveldb", "storage-sqlite"),
            ("storage-sqlite", "storage-leveldb")]  # log and state
@@ -301,7 +301,7 @@ def test_turned_on_and_off_node_by_node():
 
 
 def client(*arguments, error=None):
-    done = run(BUILD / "bin/kvstore-client", *arguments)
+    done = run(CLIENT, *arguments)
     assert (done.returncode != 0) == bool(error) and (error or "") in done.stderr.decode(), done
     return done.stdout
 

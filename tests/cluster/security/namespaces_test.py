@@ -5,11 +5,11 @@ Method: fills a namespace through a follower, then expires keys, restarts and re
 import json
 import subprocess
 
-from harness import BUILD, MIB, TIMEOUT, Cluster, equal, fails, wait_for
+from harness import CLIENT, MIB, TIMEOUT, Cluster, equal, fails, wait_for
 
 
 def client(node, *arguments, code=0):
-    done = subprocess.run([BUILD / "bin/kvstore-client", f"--server=127.0.0.1:{node.http_port}",
+    done = subprocess.run([CLIENT, f"--server=127.0.0.1:{node.http_port}",
                            f"--timeout={TIMEOUT}s", *arguments], capture_output=True, text=True)
     assert done.returncode == code, done
     return done.stdout if code == 0 else done.stderr

@@ -10,7 +10,7 @@ import time
 from datetime import datetime, timezone
 
 from accounts import APP, ROOT, add_app, ok, secured, watch
-from harness import BUILD, OVERHEAD, TIMEOUT, equal, wait_for
+from harness import CLIENT, OVERHEAD, TIMEOUT, equal, wait_for
 
 
 def changes(lines, count):
@@ -23,7 +23,7 @@ def authors(found):
 
 def client_watch(address, count, *arguments):
     return subprocess.run(
-        [BUILD / "bin/kvstore-client", f"--server={address}", "--user=root",
+        [CLIENT, f"--server={address}", "--user=root",
          f"--timeout={TIMEOUT}s", "watch", "--from-revision=1", f"--count={count}", *arguments],
         env=os.environ | {"KVSTORE_PASSWORD": "root secret"}, capture_output=True, text=True,
         timeout=2 * TIMEOUT)

@@ -6,7 +6,7 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from accounts import APP, FAST_HASH, ROOT, add_root, login, ok, outcome, secured, send, set_state, watch
-from harness import BUILD, TIMEOUT, Cluster, Node, basic, equal, wait_for
+from harness import CLIENT, TIMEOUT, Cluster, Node, basic, equal, wait_for
 from harness.pki import Pki
 
 STALE = ("GET", "/kv/app/a?consistency=stale&timeout=200ms")
@@ -94,7 +94,7 @@ def test_keys_are_named_by_the_command() -> None:
 
         def passwd(*flags: str) -> str:
             return subprocess.run(
-                [BUILD / "bin/kvstore-client", f"--server=127.0.0.1:{node.http_port}", "--user=root",
+                [CLIENT, f"--server=127.0.0.1:{node.http_port}", "--user=root",
                  f"--password-file={node.settings['auth.root_password_file']}", "user", "passwd", "app",
                  "--new-password-file=-", *flags],
                 input="new", capture_output=True, text=True, timeout=TIMEOUT, check=True).stdout

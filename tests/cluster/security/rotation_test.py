@@ -12,7 +12,7 @@ import threading
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from harness import BUILD, OVERHEAD, TIMEOUT, Cluster, equal, prefix, wait_for
+from harness import CLIENT, OVERHEAD, TIMEOUT, Cluster, equal, prefix, wait_for
 from harness.pki import Certificate, Pki, read_certificate, write
 
 # These cases allow no timeout, and ThreadSanitizer pauses a node for seconds to read its symbols.
@@ -23,7 +23,7 @@ RENEWED = "has new TLS connections"
 
 
 def client(*arguments):
-    done = subprocess.run([BUILD / "bin/kvstore-client", *map(str, arguments)],
+    done = subprocess.run([CLIENT, *map(str, arguments)],
                           capture_output=True, text=True)
     assert done.returncode == 0, done
 

@@ -15,7 +15,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from harness import BUILD, ROOT, TIMEOUT, Program, equal, free_port, spawn, tls_context
+from harness import BUILD, CLIENT, ROOT, TIMEOUT, Program, equal, free_port, spawn, tls_context
 
 NODES = 2
 
@@ -93,7 +93,7 @@ def test_a_removed_node_is_named_with_a_remedy():
     ports = choose_ports()
     with tempfile.TemporaryDirectory() as name:
         with run_cluster(Path(name), ports):
-            subprocess.run([BUILD / "bin/kvstore-client", "--server", f"127.0.0.1:{ports['--http-port']}",
+            subprocess.run([CLIENT, "--server", f"127.0.0.1:{ports['--http-port']}",
                             "--timeout", f"{TIMEOUT}s", "member", "remove", "node2"], check=True)
         refused = subprocess.run(list(map(str, command(Path(name), ports))), capture_output=True, text=True,
                                  timeout=3 * TIMEOUT)

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from accounts import (APP, FAST_HASH, ROOT, Client, add_app, add_root, login, ok, outcome, secured,
                       send, service_key, set_state, watch)
-from harness import BUILD, MIB, Cluster, basic, equal, wait_for
+from harness import CLIENT, MIB, Cluster, basic, equal, wait_for
 from harness.pki import Pki
 
 PUT = ("PUT", "/kv/app/a", b"1")
@@ -85,7 +85,7 @@ def test_a_backup_cannot_sign_sessions():
 def restore(cluster, snapshot):
     node, file = cluster.make_node("--bootstrap"), cluster.dir / "snapshot"
     file.write_bytes(snapshot)
-    subprocess.run([BUILD / "bin/kvstore-client", "snapshot", "restore", file, "--data-dir",
+    subprocess.run([CLIENT, "snapshot", "restore", file, "--data-dir",
                     node.data_dir], check=True, capture_output=True)
     node.restart()
     return node

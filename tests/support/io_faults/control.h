@@ -1,7 +1,7 @@
 /* The control block of the io_faults library: a file that both the test and the target process
  * map.  The library reads it at every call, so that faults come and go while the process runs.
  * Values are read and written one by one, without a lock: set the details first, and the
- * enabling field last.  All zero: no fault. */
+ * enabling field last.  All zero: no fault.  tests/harness/io_faults.py repeats the layout. */
 #ifndef KVS_TESTS_IO_FAULTS_CONTROL_H
 #define KVS_TESTS_IO_FAULTS_CONTROL_H
 
@@ -61,6 +61,14 @@ typedef struct kvs_io_faults {
   /* If n > 0, the nth pread from now fails with read_errno. Counts down to 0. */
   int32_t read_errno;
   int64_t reads_until_failure;
+  /* Each read fails with EIO that covers this offset in the file with this inode; 0: no file.
+   * path_part does not apply. */
+  uint64_t bad_inode;
+  int64_t bad_offset;
+
+  /* If n > 0, the process is killed instead of making its nth call from now that writes, syncs,
+   * creates a folder, renames or deletes. Counts down to 0. */
+  int64_t changes_until_kill;
 } kvs_io_faults;
 
 #endif

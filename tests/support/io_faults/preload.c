@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/uio.h>
@@ -95,8 +96,20 @@ static bool takes_failure(int64_t* left) {
   return now != 0;
 }
 
+static void count_change(void) {
+  if (g_control != NULL && LOAD(changes_until_kill) > 0 &&
+      __atomic_sub_fetch(&g_control->changes_until_kill, 1, __ATOMIC_ACQ_REL) == 0) {
+    (void)kill(getpid(), SIGKILL);
+  }
+}
+
+static void count_change_of(int fd) {
+  if (g_control != NULL && LOAD(changes_until_kill) > 0 && is_concerned(fd)) count_change();
+}
+
 /* True when the write has to fail; errno is set. */
 static bool write_fails(int fd) {
+  count_change_of(fd);
   if (!any_order() || !is_concerned(fd)) return false;
   wait_as_ordered(LOAD(write_delay_us));
   const int code = LOAD(write_errno);
@@ -109,6 +122,7 @@ static bool write_fails(int fd) {
 enum sync_fate { SYNC_REAL, SYNC_FAILS, SYNC_PRETENDED };
 
 static enum sync_fate fate_of_sync(int fd) {
+  count_change_of(fd);
   if (!any_order() || !is_concerned(fd)) return SYNC_REAL;
   wait_as_ordered(LOAD(sync_delay_us));
   if (LOAD(syncs_until_kill) > 0 &&
@@ -156,7 +170,26 @@ ssize_t pwrite64(int fd, const void* data, size_t bytes, off64_t offset) {
   return write_fails(fd) ? -1 : written(fd, next(fd, data, shortened(fd, bytes), offset));
 }
 
-static bool read_fails(int fd) {
+/* A negative offset means the position of the file. */
+static bool meets_bad_block(int fd, off64_t offset, size_t bytes) {
+  struct stat file;
+  if (g_control == NULL || LOAD(bad_inode) == 0 || fstat(fd, &file) != 0 ||
+      !S_ISREG(file.st_mode) || file.st_ino != LOAD(bad_inode)) {
+    return false;
+  }
+  const int64_t distance = LOAD(bad_offset) - (offset < 0 ? lseek64(fd, 0, SEEK_CUR) : offset);
+  if (distance < 0 || (uint64_t)distance >= bytes) return false;
+  errno = EIO;
+  return true;
+}
+
+ssize_t read(int fd, void* data, size_t bytes) {
+  NEXT(read)
+  return meets_bad_block(fd, -1, bytes) ? -1 : next(fd, data, bytes);
+}
+
+static bool read_fails(int fd, off64_t offset, size_t bytes) {
+  if (meets_bad_block(fd, offset, bytes)) return true;
   if (g_control == NULL || LOAD(reads_until_failure) <= 0 || !is_concerned(fd)) return false;
   if (__atomic_sub_fetch(&g_control->reads_until_failure, 1, __ATOMIC_ACQ_REL) != 0) return false;
   errno = LOAD(read_errno);
@@ -165,12 +198,12 @@ static bool read_fails(int fd) {
 
 ssize_t pread(int fd, void* data, size_t bytes, off_t offset) {
   NEXT(pread)
-  return read_fails(fd) ? -1 : next(fd, data, bytes, offset);
+  return read_fails(fd, offset, bytes) ? -1 : next(fd, data, bytes, offset);
 }
 
 ssize_t pread64(int fd, void* data, size_t bytes, off64_t offset) {
   NEXT(pread64)
-  return read_fails(fd) ? -1 : next(fd, data, bytes, offset);
+  return read_fails(fd, offset, bytes) ? -1 : next(fd, data, bytes, offset);
 }
 
 ssize_t writev(int fd, const struct iovec* parts, int count) {
@@ -215,6 +248,20 @@ int sync_file_range(int fd, off64_t offset, off64_t bytes, unsigned flags) {
   const enum sync_fate fate = fate_of_sync(fd);
   return fate == SYNC_REAL ? next(fd, offset, bytes, flags) : fate == SYNC_FAILS ? -1 : 0;
 }
+
+#define COUNTED_CHANGE(name, parameters, arguments) \
+  int name parameters {                             \
+    NEXT(name)                                      \
+    count_change();                                 \
+    return next arguments;                          \
+  }
+
+COUNTED_CHANGE(rename, (const char* from, const char* to), (from, to))
+COUNTED_CHANGE(mkdir, (const char* path, mode_t mode), (path, mode))
+COUNTED_CHANGE(rmdir, (const char* path), (path))
+COUNTED_CHANGE(remove, (const char* path), (path))
+COUNTED_CHANGE(unlink, (const char* path), (path))
+COUNTED_CHANGE(unlinkat, (int folder, const char* path, int flags), (folder, path, flags))
 
 /* Polls the control block, so that a test can end a long delay. */
 int getaddrinfo(const char* host, const char* service, const struct addrinfo* hints,

@@ -6,6 +6,7 @@
 #include <sstream>
 
 #include "base/log.hpp"
+#include "data_dir/layout.hpp"
 #include "keyspace_fixture.hpp"
 #include "plugin/slice.hpp"
 #include "runtime/audit/log.hpp"
@@ -69,7 +70,7 @@ void restore(KeyspaceCluster* from, const std::string& keyspace, KeyspaceCluster
   REQUIRE_MESSAGE(blob.status == KVS_E_END, blob.message);
   TestServer& node = to->add_stopped();
   fs::create_directories(node.options.data_dir);
-  std::ofstream(fs::path(node.options.data_dir) / wire::kRestoreFileName, std::ios::binary)
+  std::ofstream(fs::path(node.options.data_dir) / layout::kRestoreSnapshot, std::ios::binary)
       << blob.bytes;
   const Status started = node.start();
   REQUIRE_MESSAGE(started.ok(), started.message());

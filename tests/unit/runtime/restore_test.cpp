@@ -8,6 +8,7 @@
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
+#include "data_dir/layout.hpp"
 #include "kv/read/reader.hpp"
 #include "node/membership.hpp"
 #include "plugin/slice.hpp"
@@ -27,19 +28,19 @@ using test::TestServer;
 
 void place(const std::string& data_dir, const std::string& bytes) {
   fs::create_directories(data_dir);
-  std::ofstream(data_dir + "/" + wire::kRestoreFileName, std::ios::binary) << bytes;
+  std::ofstream(data_dir + "/" + layout::kRestoreSnapshot, std::ios::binary) << bytes;
 }
 
 // As --revision-gap and --keep-revisions do.
 void plan_revision(const std::string& data_dir, const std::string& bytes, uint64_t revision) {
   wire::SnapshotFileReader reader;
   REQUIRE(reader.feed(bytes).ok());
-  std::ofstream(data_dir + "/" + wire::kRestorePlanName)
+  std::ofstream(data_dir + "/" + layout::kRestorePlan)
       << nlohmann::json{{"file", reader.fingerprint()}, {"revision", revision}};
 }
 
 bool is_placed(const std::string& data_dir) {
-  return fs::exists(data_dir + "/" + wire::kRestoreFileName);
+  return fs::exists(data_dir + "/" + layout::kRestoreSnapshot);
 }
 
 // A snapshot of a one-node cluster with history: k was 1 and 2, and is 3.
@@ -150,7 +151,7 @@ TEST_CASE("a new cluster begins above every revision that the old one may have u
   plan_revision(dir, saved_state(), 100);  // a plan for a different file
   CHECK(a.start().message().find("does not belong to") != std::string::npos);
   a.stop();
-  fs::remove(dir + "/" + wire::kRestorePlanName);
+  fs::remove(dir + "/" + layout::kRestorePlan);
   const Status started = a.start();
   REQUIRE_MESSAGE(started.ok(), started.to_string());
   CHECK(a.get("k") == "3");

@@ -15,11 +15,6 @@ inline bool is_environment_failure(kvs_status status) {
   return status <= KVS_E_NO_MEMORY;
 }
 
-// True for a temporary resource shortage.  In a read, this does not imply a damaged instance.
-inline bool is_resource_shortage(kvs_status status) {
-  return status == KVS_E_NO_MEMORY || status == KVS_E_NO_SPACE;
-}
-
 // Only exceptions thrown by `fn` set the latch.  A returned status is either a normal outcome or
 // comes from the host's sink.  [any-thread]
 class FailureLatch {
@@ -29,8 +24,8 @@ class FailureLatch {
   kvs_status write(kvs_error* err, Fn&& fn) noexcept {
     return run(err, std::forward<Fn>(fn), /*reads=*/false);
   }
-  // Runs a read.  Like write(), except that running out of memory, descriptors or space does not
-  // set the latch.
+  // Runs a read.  Only INTERNAL sets the latch: after a shortage or an unreadable block, the rest
+  // of the instance is still usable.
   template <typename Fn>
   kvs_status read(kvs_error* err, Fn&& fn) noexcept {
     return run(err, std::forward<Fn>(fn), /*reads=*/true);
@@ -61,7 +56,7 @@ class FailureLatch {
         return result;
       }
     });
-    if (threw && is_environment_failure(status) && !(reads && is_resource_shortage(status)))
+    if (threw && (reads ? status == KVS_E_INTERNAL : is_environment_failure(status)))
       set(status, err);
     return status;
   }

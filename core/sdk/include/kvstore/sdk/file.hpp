@@ -56,6 +56,12 @@ inline Error system_error(const std::string& action, const std::string& path, in
                "cannot " + action + " " + path + ": " + std::strerror(sys_errno), sys_errno);
 }
 
+// Throws CORRUPT if the file certainly does not exist.
+inline void require_file(const std::string& path) {
+  if (::access(path.c_str(), F_OK) != 0 && (errno == ENOENT || errno == ENOTDIR))
+    throw Error(KVS_E_CORRUPT, path + " is missing");
+}
+
 // Free bytes on the file system of `path`; UINT64_MAX when that is not known.
 inline uint64_t free_bytes(const std::string& path) {
   struct statvfs space {};

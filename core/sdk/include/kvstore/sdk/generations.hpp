@@ -109,6 +109,16 @@ class Generations {
     return number;
   }
 
+  // Like current(), for KVS_STORAGE_SALVAGE.  Without CURRENT, a single generation must be it.
+  uint64_t current_or_only() const {
+    uint64_t count = 0;
+    for (const auto& entry : std::filesystem::directory_iterator(data_dir_))
+      count += number_of(entry.path().filename().string()) != 0 ? 1U : 0U;
+    return count == 1 ? newest_.load() : current();
+  }
+
+  void check_files() const { require_file(data_dir_ + "/CURRENT"); }
+
   // Makes a generation current, atomically and durably.  Its database must be durable.
   void set_current(uint64_t number) {
     write_file_durably(data_dir_, "CURRENT", name(number) + "\n");

@@ -18,6 +18,7 @@
 //     std::string stats();                                   // optional; a JSON object
 //     uint64_t disk_bytes_needed() noexcept;                 // optional; see kvs_disk_space
 //     bool scrub_step();                                     // optional; see kvs_scrub; false: END
+//     void check_files();                                    // optional; see kvs_scrub
 //
 //     static constexpr bool kSharesSyncs = true;             // optional; see kvs_log_shared
 //   };

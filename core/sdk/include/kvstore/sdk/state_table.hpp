@@ -10,6 +10,7 @@
 //     std::string stats();  // optional; a JSON object
 //     uint64_t disk_bytes_needed() noexcept;  // optional; see kvs_disk_space
 //     bool scrub_step();                      // optional; see kvs_scrub; false: END
+//     void check_files();                     // optional; see kvs_scrub
 //     // Optional, on the writer's thread.  Without it, get_many() opens a View.
 //     kvs_status get_many(uint32_t table, std::span<const kvs_slice> keys, sdk::FoundSink out);
 //   };

@@ -20,6 +20,7 @@ struct StorageOptions {
   // in its own threads and in its destructor.
   FailureLatch& latch;
   uint32_t cache_percent = 100;  // 1 to 100; for sdk::Options::share()
+  bool salvages = false;         // see KVS_STORAGE_SALVAGE; a plugin may ignore it
 };
 
 namespace detail {
@@ -27,11 +28,16 @@ namespace detail {
 inline StorageOptions storage_options(const kvs_host* host, const kvs_storage_options* raw,
                                       FailureLatch& latch) {
   const kvs_storage_options o = copy_options(raw);
-  check_flags(o.flags, KVS_STORAGE_CREATE, "open");
+  const bool creates = (o.flags & KVS_STORAGE_CREATE) != 0;
+  check_flags(o.flags, creates ? KVS_STORAGE_CREATE : KVS_STORAGE_SALVAGE, "open");
   require(o.data_dir.len > 0, "data_dir is empty");
-  return {host,         std::string(view(o.data_dir)),
-          o.flags != 0, o.config_json,
-          latch,        o.cache_percent != 0 && o.cache_percent < 100 ? o.cache_percent : 100};
+  return {host,
+          std::string(view(o.data_dir)),
+          creates,
+          o.config_json,
+          latch,
+          o.cache_percent != 0 && o.cache_percent < 100 ? o.cache_percent : 100,
+          (o.flags & KVS_STORAGE_SALVAGE) != 0};
 }
 
 inline void check_slice(const kvs_slice& s) {
@@ -70,14 +76,24 @@ class DiskSpace {
   kvs_disk_space table_{};
 };
 
-// The extension kvs_scrub of a store.  It is offered if the store has scrub_step().
+// The extension kvs_scrub of a store.  It is offered if the store has scrub_step() or
+// check_files().
 class Scrub {
  public:
   template <typename Store>
   explicit Scrub(Store& store) {
+    table_.struct_size = sizeof table_;
+    table_.ctx = &store;
+    if constexpr (requires { store.check_files(); }) {
+      table_.step = [](void*, kvs_error*) noexcept -> kvs_status { return KVS_E_END; };
+      table_.check_files = [](void* ctx, kvs_error* err) noexcept {
+        return guard(err, [ctx]() -> kvs_status {
+          static_cast<Store*>(ctx)->check_files();
+          return KVS_OK;
+        });
+      };
+    }
     if constexpr (requires { store.scrub_step(); }) {
-      table_.struct_size = sizeof table_;
-      table_.ctx = &store;
       table_.step = [](void* ctx, kvs_error* err) noexcept {
         return guard(err, [ctx]() -> kvs_status {
           return static_cast<Store*>(ctx)->scrub_step() ? KVS_OK : KVS_E_END;

@@ -1,0 +1,35 @@
+"""Small file systems, which a test can fill."""
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from .environment import MIB
+
+
+def with_small_disks(size, *folders):
+    """Returns a wrapper that runs a command with these folders as its own small file systems."""
+    unshare = ["unshare", "--map-root-user", "--mount"]
+    if subprocess.run([*unshare, "true"]).returncode != 0:
+        print("skipped: user namespaces are forbidden")
+        sys.exit(77)
+    mounts = "".join(f"mkdir -p {folder}; mount -t tmpfs -o size={size} x {folder}; " for folder in folders)
+    return [*unshare, "sh", "-ec", mounts + 'exec "$@"', "-"]
+
+
+def use_small_disk(node):
+    command = node.command
+    node.command = lambda: [*with_small_disks("1g,mode=700", node.data_dir), *command()]
+
+
+def small_disk(node):
+    return Path(f"/proc/{node.process.pid}/root{node.data_dir}")
+
+
+def fill_small_disk(node, free_mib):
+    """Returns the file that takes the rest of the space."""
+    filler = small_disk(node) / f"filler{free_mib}"
+    with open(filler, "w") as file:
+        os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(filler).free - free_mib * MIB)
+    return filler

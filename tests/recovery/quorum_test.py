@@ -1,0 +1,169 @@
+"""Goal: `cluster recover` keeps every write that reached a survivor, and the other keyspaces.
+
+Method: kills a majority of real servers.
+"""
+import json
+import os
+import shutil
+
+from damage import await_health, flip_a_bit, repairing_cluster
+from harness import Cluster, equal, wait_for
+from harness.api import ok, refusal, request, turn_auth_on
+from harness.keyspaces import add_host, await_agreement, await_plan, create, encrypted_node
+from harness.programs import client, run_client
+
+
+def test_the_best_survivor_and_the_hosts_go_on():
+    with Cluster(4) as cluster:
+        behind, ahead, *lost = cluster.nodes
+        host = add_host(cluster)
+        create(ahead, "apart", nodes=[host.name])
+        create(ahead, "shared", nodes=[ahead.name, *(node.name for node in lost)])
+        assert "needs no recovery" in client(ahead, "cluster", "recover", "--lost=node3,node4", code=5)
+        behind.stop()
+        for name in "default", "apart", "shared":
+            client(ahead, "--keyspace", name, "put", "k", name)
+            client(ahead, "--keyspace", name, "get", "k")
+        before = ahead.status()
+        for node in *lost, host:
+            node.kill()
+        wait_for("the leader to step down", lambda: ahead.status()["node"]["role"] != "leader")
+        behind.start()
+        wait_for("the refusal", lambda: "keyspaces: node5" in client(
+            behind, "cluster", "recover", "--lost=node3,node4", code=5))
+        host.start()
+        equal(len(await_plan(behind, *lost)), 2)
+        assert "node3,node4" in client(behind, "cluster", "recover", code=5)
+        wait_for("the advice", lambda: b"'kvstore-client cluster recover'" in behind.http("GET", "/health")[1])
+        assert "not lost" in client(behind, "cluster", "recover", "--lost=node2,node3,node4", code=5)
+        equal(refusal(ahead, "POST", "/cluster/recover", {"lost": ["node9"]}), (404, "not_a_member"))
+        equal(refusal(host, "POST", "/cluster/recover", {}), (421, "not_hosted"))
+
+        said = client(behind, "cluster", "recover", "--lost=node3,node4")
+        assert "the data of node2" in said and "no quorum: shared" in said, said
+        wait_for("its API, which starts after its Raft node", lambda: ahead.http("GET", "/livez"))
+        equal(refusal(ahead, "GET", "/kv/k", headers={"X-Kvstore-Cluster": before["cluster_id"]})[1], "wrong_cluster")
+        equal(refusal(behind, "GET", f"/kv/k?revision={before['revision']}"), (410, "compacted"))
+        wait_for("the advice", lambda: "keyspace recover shared" in ok(ahead, "GET", "/keyspaces/shared").get("problem", ""))
+        for node in lost:
+            node.start()
+            wait_for("the old disk to stop", lambda node=node: b"was removed" in node.http("GET", "/health")[1])
+        ok(ahead, "PUT", "/kv/later", b"v")
+        for node in lost:
+            node.kill()
+            shutil.rmtree(node.data_dir)
+            node.restart()
+        client(ahead, "keyspace", "recover", "shared")
+        create(ahead, "later", nodes=[host.name])
+        await_health(ahead)
+        await_agreement(ahead, "default")
+        for name in "default", "apart", "shared":
+            equal(client(lost[0], "--keyspace", name, "get", "k").strip(), name)
+
+
+def test_the_plan_names_a_keyspace_without_survivors():
+    with Cluster(2) as (survivor, lost):
+        create(survivor, "pair")
+        create(survivor, "single", nodes=[lost.name])
+        lost.kill()
+        await_plan(survivor, lost)
+        said = run_client(survivor, "cluster", "recover", "--lost", lost.name, "--dry-run").stderr
+        assert "no replica of 'single' is left" in said and "pair" not in said, said
+
+
+def test_with_users_and_encryption():
+    cluster = encrypted_node(3)
+    for node in cluster.nodes:
+        node.settings["auth.allow_plaintext"] = True
+    with cluster:
+        survivor, *lost = cluster.nodes
+        turn_auth_on(cluster)
+        ok(survivor, "PUT", "/kv/k", b"v")
+        ok(survivor, "GET", "/kv/k")
+        for node in lost:
+            node.kill()
+        await_plan(survivor, *lost)
+        password = cluster.dir / "password"
+        password.write_text("secret")
+        said = client(survivor, "--user=root", "--password-file", password, "--protocol=grpc", "--format=json",
+                      "cluster", "recover", "--lost=node2,node3", port=survivor.grpc_port)
+        survivor.kill()
+        survivor.restart()
+        equal(survivor.status()["cluster_id"], json.loads(said)["cluster_id"])
+        equal(ok(survivor, "GET", "/kv/k?raw"), b"v")
+        equal(request(survivor.using(authorization=None), "GET", "/kv/k")[0], 401)
+
+
+def test_lost_nodes_stay_out_after_a_crash_and_a_second_recovery():
+    with Cluster(3) as cluster:
+        survivor, second, third = cluster.nodes
+        wait_for("the feature level", lambda: survivor.status()["feature_level"] >= 17)
+        ok(survivor, "PUT", "/kv/k", b"v")
+        ok(survivor, "GET", "/kv/k")
+        for node in second, third:
+            node.kill()
+        identity = survivor.data_dir / "node.json"
+        await_plan(survivor, second, third)
+        old = identity.read_text()
+        client(survivor, "cluster", "recover", "--lost=node2,node3")
+        new_id = survivor.status()["cluster_id"]
+        survivor.kill()
+        identity.write_text(old)  # as after a crash before the id was saved
+        survivor.start()
+        wait_for("the new id", lambda: survivor.status().get("cluster_id") == new_id)
+
+        shutil.rmtree(second.data_dir)
+        second.restart()
+        client(survivor, "member", "rebuild", second.name)
+        second.kill()
+        await_plan(survivor, second)
+        client(survivor, "cluster", "recover", "--lost=node2")
+        third.start()
+        wait_for("the old disk to stop", lambda: b"was removed" in third.http("GET", "/health")[1])
+        ok(survivor, "PUT", "/kv/k", b"v")
+
+
+def test_a_rival_recovery_stays_out():
+    with Cluster(4) as cluster:
+        survivor, rival, *lost = cluster.nodes
+        wait_for("the feature level", lambda: survivor.status()["feature_level"] >= 17)
+        await_agreement(survivor, "default")
+        for node in lost:
+            node.kill()
+        survivor.stop()
+        before = shutil.copytree(survivor.data_dir, cluster.dir / "before", ignore=lambda *_: ["ballast"])
+        survivor.start()
+        await_plan(rival, *lost)
+        client(rival, "cluster", "recover", "--lost=node3,node4")
+        rival_revision = int(json.loads(client(rival, "--format=json", "put", "k", "rival"))["revision"])
+        for node in survivor, rival:
+            node.kill()
+        shutil.rmtree(survivor.data_dir)
+        before.rename(survivor.data_dir)  # as if it had never heard of that recovery
+        survivor.start()
+        await_plan(survivor, rival, *lost)
+        client(survivor, "cluster", "recover", "--lost=node2,node3,node4")
+        rival.start()
+        wait_for("the rival to stop", lambda: b"was removed" in rival.http("GET", "/health")[1])
+        assert ok(survivor, "PUT", "/kv/k", b"v")["revision"] > rival_revision
+
+
+def test_a_damaged_survivor_needs_consent_and_keeps_its_keyspaces():
+    with repairing_cluster() as cluster:
+        survivor, damaged, lost = cluster.nodes
+        create(survivor, "single", nodes=[damaged.name])
+        value = os.urandom(100_000)
+        ok(damaged, "PUT", "/keyspaces/single/kv/k", b"v")
+        ok(damaged, "PUT", "/kv/k", value)
+        await_agreement(survivor, "default")
+        lost.kill()
+        damaged.stop()
+        assert flip_a_bit(damaged, "log/*/*.log", value[:64])
+        damaged.start()
+        wait_for("the warning", lambda: "are damaged, and may have newer writes: node2" in client(
+            survivor, "cluster", "recover", "--lost=node3", code=5))
+        assert "waits for its repair" in client(survivor, "cluster", "recover", "--lost=node2,node3", code=5)
+        assert "single" not in client(survivor, "cluster", "recover", "--lost=node3", "--force")
+        wait_for("the repair", lambda: "this node is repaired" in damaged.log())
+        await_health(survivor)
+        equal(ok(damaged, "GET", "/keyspaces/single/kv/k?raw"), b"v")
