@@ -80,11 +80,7 @@ void BlockFile::read(uint64_t at, BlockBuffer* out) const {
     const ssize_t n =
         ::pread(fd_.get(), out->data() + done, size - done, static_cast<off_t>(at + done));
     if (n < 0 && errno == EINTR) continue;
-    if (n < 0 && sdk::is_data_loss(errno)) {
-      const int error = errno;
-      throw sdk::Error(KVS_E_CORRUPT, "cannot read " + path_ + ": " + std::strerror(error), error);
-    }
-    if (n < 0) throw sdk::system_error("read", path_, errno);
+    if (n < 0) throw sdk::read_error(path_, errno);
     done += static_cast<size_t>(n);
     if (n == 0 || done % kBlockBytes != 0) break;  // the end of the file
   }

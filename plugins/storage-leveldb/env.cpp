@@ -290,6 +290,10 @@ Status SafeEnv::NewRandomAccessFile(const std::string& name, leveldb::RandomAcce
   return open_reader(name, result);
 }
 
+Status SafeEnv::NewSequentialFile(const std::string& name, leveldb::SequentialFile** result) {
+  return open_reader(name, result);
+}
+
 // LevelDB would take any error for a missing database.  If in doubt, let it try to read the file.
 bool SafeEnv::FileExists(const std::string& name) {
   return ::access(name.c_str(), F_OK) == 0 || errno != ENOENT;

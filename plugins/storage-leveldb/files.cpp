@@ -2,6 +2,7 @@
 
 #include <cerrno>
 #include <cstring>
+#include <memory>
 #include <string_view>
 #include <utility>
 
@@ -52,6 +53,25 @@ class Reader : public leveldb::RandomAccessFile {
  private:
   const std::string name_;
   const sdk::Fd fd_;
+};
+
+class SequentialReader : public leveldb::SequentialFile {
+ public:
+  explicit SequentialReader(leveldb::RandomAccessFile* file) : file_(file) {}
+
+  Status Read(size_t n, Slice* result, char* scratch) override {
+    Status status = file_->Read(offset_, n, result, scratch);
+    if (status.ok()) offset_ += result->size();
+    return status;
+  }
+  Status Skip(uint64_t n) override {
+    offset_ += n;
+    return Status::OK();
+  }
+
+ private:
+  const std::unique_ptr<leveldb::RandomAccessFile> file_;
+  uint64_t offset_ = 0;
 };
 
 class Writer : public leveldb::WritableFile {
@@ -127,6 +147,13 @@ Status open_reader(const std::string& name, leveldb::RandomAccessFile** result) 
   if (fd < 0) return error_of(name, errno);
   *result = new Reader(name, sdk::Fd(fd));
   return Status::OK();
+}
+
+Status open_reader(const std::string& name, leveldb::SequentialFile** result) {
+  leveldb::RandomAccessFile* file = nullptr;
+  Status status = open_reader(name, &file);
+  *result = status.ok() ? new SequentialReader(file) : nullptr;
+  return status;
 }
 
 Status open_writer(const std::string& name, const std::atomic<bool>* waits,

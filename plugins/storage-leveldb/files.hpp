@@ -1,6 +1,6 @@
 // File implementations for LevelDB.  They differ from the default ones in two ways:
-// * Tables are read with pread instead of mmap.  An unreadable block or a truncated file then
-//   causes an error instead of SIGBUS.
+// * Files are read with pread instead of mmap.  An unreadable block or a truncated file is then
+//   reported as corruption, and raises no SIGBUS.
 // * A write blocks while the disk is full.  If it failed, LevelDB would reject all later writes.
 #pragma once
 
@@ -12,6 +12,7 @@
 namespace kvstore::storage_leveldb {
 
 leveldb::Status open_reader(const std::string& name, leveldb::RandomAccessFile** result);
+leveldb::Status open_reader(const std::string& name, leveldb::SequentialFile** result);
 
 // Creates or truncates the file.  Writes wait for disk space while `*waits` is true.  `waits` must
 // outlive the file.

@@ -44,7 +44,7 @@ uint64_t end_of_records(int fd, const std::string& path) {
   bool inside = false;  // true until the last fragment of a record has been read
   for (uint64_t begin = 0;; begin += kBlockBytes) {
     const ssize_t got = ::pread(fd, block.data(), block.size(), static_cast<off_t>(begin));
-    if (got < 0) throw sdk::system_error("read", path, errno);
+    if (got < 0) throw sdk::read_error(path, errno);
     const auto size = static_cast<size_t>(got);
     size_t at = 0;
     while (at + kHeaderBytes <= size) {
@@ -81,7 +81,7 @@ void rewrite(int fd, const std::string& path, uint64_t begin, uint64_t end) {
   while (begin < end) {
     const auto at = static_cast<off_t>(begin);
     ssize_t n = ::pread(fd, block.data(), std::min<uint64_t>(block.size(), end - begin), at);
-    if (n <= 0) throw sdk::system_error("read", path, n < 0 ? errno : EIO);
+    if (n <= 0) throw sdk::read_error(path, n < 0 ? errno : EIO);
     n = ::pwrite(fd, block.data(), static_cast<size_t>(n), at);
     if (n < 0) throw sdk::system_error("write", path, errno);
     begin += static_cast<uint64_t>(n);

@@ -74,6 +74,17 @@ Held held(const kvs_hard_state& hard, const kvs_log_id& last) {
   return {last, hard.term, hard.voted_for};
 }
 
+// Returns false if the work has met damage.
+bool unless_damaged(const auto& work) {
+  try {
+    work();
+    return true;
+  } catch (const sdk::Error& error) {
+    if (error.code() != KVS_E_CORRUPT) throw;
+    return false;
+  }
+}
+
 // A read transaction that lasts for one call.
 class ReadScope {
  public:
@@ -185,13 +196,21 @@ void Log::publish(const kvs_hard_state& hard, const kvs_log_id& base, const kvs_
   last_ = last;
 }
 
-uint64_t Log::sweep(uint64_t count_max, uint64_t base_index) {
-  if (sweep_from_ > base_index) return sweep_from_;
+// Rows that are too damaged to be deleted stay behind.  Nothing reads them.
+template <typename Change>
+void Log::transact_and_sweep(uint64_t count_max, uint64_t base_index, const Change& change) {
+  if (sweep_from_ > base_index) return writer_->transact(change);
   const uint64_t end = std::min(base_index + 1, sweep_from_ + count_max);
-  delete_range_.bind(1, sweep_from_);
-  delete_range_.bind(2, end);
-  delete_range_.run();
-  return end;
+  const bool is_swept = unless_damaged([&] {
+    writer_->transact([&] {
+      change();
+      delete_range_.bind(1, sweep_from_);
+      delete_range_.bind(2, end);
+      delete_range_.run();
+    });
+  });
+  if (!is_swept) writer_->transact(change);
+  sweep_from_ = end;
 }
 
 void Log::insert_entries(const kvs_log_write& w) {
@@ -216,35 +235,29 @@ void Log::write(const kvs_log_write& w) {
   const Held next = held(sets_hard ? w.hard : hard_, last);
   open_mark_->before(next);
   writer_->set_full_sync(sync);
-  uint64_t swept = 0;
-  writer_->transact([&] {
+  transact_and_sweep(kSweepPerWrite + 2 * w.entry_count, base_.index, [&] {
     if (sets_hard) store_hard_state(w.hard);
     if (truncates) {
       truncate_.bind(1, w.truncate_from);
       truncate_.run();
     }
     insert_entries(w);
-    swept = sweep(kSweepPerWrite + 2 * w.entry_count, base_.index);
     // A transaction without changes would not be synced.
     if (sync && !sets_hard && w.entry_count == 0)
       put_meta(put_meta_, kLogSyncRow, {++empty_syncs_, 0, 0});
   });
   if (sync) open_mark_->synced(next);
-  sweep_from_ = swept;
   publish(sets_hard ? w.hard : hard_, base_, last);
 }
 
 void Log::compact(const kvs_log_id& upto) {
   writer_->set_full_sync(false);
-  uint64_t swept = 0;
-  writer_->transact([&] {
-    store_base(upto);
-    swept = sweep(kSweepPerCompaction, upto.index);
-  });
+  transact_and_sweep(kSweepPerCompaction, upto.index, [&] { store_base(upto); });
   const uint64_t kept_bytes_max = garbage_share_.bytes_max(sdk::free_bytes(db_dir_));
-  writer_->shrink(kShrinkPerCompaction, kept_bytes_max);
-  if (size_of_file(db_dir_ + kLogFile + "-wal") > kept_bytes_max) writer_->checkpoint_truncate();
-  sweep_from_ = swept;
+  unless_damaged([&] {
+    writer_->shrink(kShrinkPerCompaction, kept_bytes_max);
+    if (size_of_file(db_dir_ + kLogFile + "-wal") > kept_bytes_max) writer_->checkpoint_truncate();
+  });
   publish(hard_, upto, last_);
 }
 

@@ -53,8 +53,9 @@ class Log {
   void store_hard_state(const kvs_hard_state& hard);
   void store_base(const kvs_log_id& base);
   void insert_entries(const kvs_log_write& w);
-  // Deletes at most count_max compacted entries.  Returns the index of the first remaining entry.
-  uint64_t sweep(uint64_t count_max, uint64_t base_index);
+  // The transaction also deletes at most count_max compacted entries.
+  template <typename Change>
+  void transact_and_sweep(uint64_t count_max, uint64_t base_index, const Change& change);
   void publish(const kvs_hard_state& hard, const kvs_log_id& base, const kvs_log_id& last);
 
   const Options options_;

@@ -240,7 +240,7 @@ void Connection::rewrite_wal() const {
   std::string block(256u << 10, '\0');
   for (off_t at = 0;;) {
     ssize_t n = ::pread(fd.get(), block.data(), block.size(), at);
-    if (n < 0) throw sdk::system_error("read", path, errno);
+    if (n < 0) throw sdk::read_error(path, errno);
     if (n == 0) break;
     n = ::pwrite(fd.get(), block.data(), static_cast<size_t>(n), at);
     if (n < 0) throw sdk::system_error("write", path, errno);

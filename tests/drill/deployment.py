@@ -17,7 +17,7 @@ import etcd_flags
 from backup.agent import CLIENT, new_key
 from harness import TIMEOUT, Cluster, Node, spawn
 from harness.pki import Pki
-from recovery.damage import VERIFIES_OFTEN
+from harness.clusters import VERIFIES_OFTEN
 from libraries.network import Peers
 
 NODES_MAX = 6

@@ -40,6 +40,10 @@ def test_seed_with_a_backup_and_a_damaged_file():
                "kill node4; damage node4 788; kill node2; drain node3; revive; rebalance")
 
 
+def test_seed_with_rotting_files():
+    check_plan("voters=3 keyspaces=1 engines=default,sqlite,leveldb repairs=1; rot-all; rot node2 5")
+
+
 def test_seed_with_a_standby_and_applications():
     check_plan("voters=1 keyspaces=0 security=auth locks=1 watches=1 standbys=one; revoke default; switch")
 

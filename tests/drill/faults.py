@@ -6,6 +6,7 @@ import itertools
 import os
 import random
 import shutil
+import subprocess
 import time
 
 import sites
@@ -13,8 +14,10 @@ from actions import load
 from applications import LOCK_TTL_SECONDS
 from deployment import urls
 from harness import MIB
+from harness.api import request
+from harness.disks import flip_a_bit
 from promises import check_history, check_reads
-from recovery import FILLER, are_ok, await_writes, check_restored, free_disks, recover, repair, rescue_server, revive
+from recovery import BULK_PREFIX, FILLER, are_ok, await_writes, check_restored, free_disks, recover, repair, revive
 from workload import fetch
 
 FULL_DISK_FREE_BYTES = 64 * MIB  # a quarter of the default reserve
@@ -96,14 +99,32 @@ def _damage_a_file(cluster, files, seed):
 
 
 def _check_salvage(cluster, node, damaged):
-    """Damage in one replica leaves the others on its node readable."""
-    intact = [cluster.ledgers[name] for name, nodes in cluster.placement().items()
-              if node in nodes and name != "default" and f"/replicas/{name}." not in str(damaged)]
-    if intact and node.data_dir / "replicas" in damaged.parent.parents:
-        with rescue_server(cluster, node) as twin:
-            for ledger in intact:
-                cluster.expect(5, f"the salvage of {ledger.name}", lambda ledger=ledger:
-                               ledger.own(fetch(twin, ledger.name, consistency="stale")[1]))
+    """Damage in one file leaves each replica of the node whole that does not depend on it."""
+    for name, nodes in cluster.placement().items():
+        needed = ["journal", *(path.relative_to(node.data_dir) for path in node.data_dir.glob(f"replicas/{name}.*"))]
+        if name == "default" or node not in nodes or any(node.data_dir / one in damaged.parents for one in needed):
+            continue
+        with cluster.scratch() as folder:
+            done = subprocess.run([*map(str, node.command()), "--salvage", folder / name, "--salvage-keyspace", name],
+                                  capture_output=True, text=True, check=False)
+            if done.returncode != 0:
+                cluster.report(5, f"the salvage of {name} failed:\n{done.stdout}{done.stderr}")
+
+
+def rot_all(cluster):
+    """Each voter loses another value while it runs.  They must mend each other."""
+    repair(cluster)
+    voters = [one for one, role in cluster.roles.items() if role == "voter"]
+    if len(voters) < 2 or cluster.features.encryption or cluster.features.small_disks:
+        return False
+    values = {f"/kv/{BULK_PREFIX}rot/{node.name}": random.randbytes(50_000) for node in voters}
+    for path, value in values.items():
+        cluster.expect(5, "a put", lambda path=path, value=value: request(voters[0], "PUT", path, value)[0] < 300)
+    for node, value in zip(voters, values.values()):
+        cluster.expect(5, "the value on the disk", lambda node=node, text=value[100:132]: flip_a_bit(node, "state/*/*", text))
+    cluster.expect(5, "the voters to mend each other", lambda: all(
+        request(node, "GET", path + "?raw")[2] == value for node in voters for path, value in values.items()))
+    return True
 
 
 def rot(cluster, node, seed):

@@ -24,7 +24,7 @@ FEATURES = {
     "small_disks": (0, [1]),
     "agent": (0, [1]),  # a backup agent runs all the time
     "waits": (0, [1]),  # moves use --wait
-    "repairs": (0, [1]),  # integrity.mode=repair, with a pass every second
+    "repairs": (0, [1]),  # a verification every second
     "locks": (0, [1]),
     "watches": (0, [1]),
     "grpc": (0, [1]),  # for the clients of `default`
@@ -72,6 +72,7 @@ STEPS = {
     "lose-cluster": Kind(faults.lose_cluster, "seed"),
     "lose-site": Kind(faults.lose_site, "seed", needs="standbys"),
     "rot": Kind(faults.rot, "node seed", 3, needs="repairs"),
+    "rot-all": Kind(faults.rot_all, weight=2),
     "fill": Kind(faults.fill, "node", needs="small_disks"),
     "flood": Kind(faults.flood, "keyspace", needs="small_disks"),
     "flood-all": Kind(faults.flood_all, needs="small_disks"),

@@ -1,8 +1,6 @@
 """Ends all faults, and follows docs/operate/keyspaces.md and docs/operate/recovery.md back to health."""
-import contextlib
 import json
 import re
-import shutil
 import subprocess
 
 from deployment import SMALL_DISK_MIB, stretched
@@ -47,16 +45,6 @@ def add_space_if_told(cluster, output):
         cluster.note("doubling the disks")
         for node in cluster.nodes:
             subprocess.check_call(["mount", f"-oremount,size={2 * SMALL_DISK_MIB}m", node.disk])
-
-
-@contextlib.contextmanager
-def rescue_server(cluster, node):
-    """Yields a server on a copy of the data of `node`, which must be stopped."""
-    with cluster.twin(node) as twin:
-        shutil.copytree(node.data_dir, twin.data_dir, ignore=shutil.ignore_patterns("ballast"))
-        (twin.data_dir / "SALVAGE").touch()
-        cluster.start(twin)
-        yield twin
 
 
 def restore_keyspace(cluster, file, name, node, ledger, count):

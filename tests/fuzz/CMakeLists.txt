@@ -32,7 +32,7 @@ fuzz_part(fuzz_storage
   SOURCES storage_targets.cpp ${plugins}/storage-leveldb/database.cpp ${plugins}/storage-leveldb/env.cpp
     ${plugins}/storage-leveldb/files.cpp ${plugins}/storage-leveldb/reclaimer.cpp ${plugins}/storage-leveldb/space_budget.cpp ${plugins}/storage-leveldb/torn_tail.cpp
     ${plugins}/storage-leveldb/options.cpp ${plugins}/storage-leveldb/change_buffer.cpp ${plugins}/storage-leveldb/state_batch.cpp
-    ${plugins}/storage-leveldb/write_batch.cpp
+    ${plugins}/storage-leveldb/salvage.cpp ${plugins}/storage-leveldb/write_batch.cpp
   INCLUDE ${plugins}/storage-leveldb
   LINK kvstore_runtime kvstore::sdk ${LEVELDB_LIBRARY} PkgConfig::ISAL nlohmann_json::nlohmann_json)
 fuzz_part(fuzz_client

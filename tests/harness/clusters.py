@@ -10,6 +10,9 @@ from pathlib import Path
 from .checks import wait_for
 from .servers import Endpoints, Node, Server
 
+# At the default, the first verification would begin after up to an hour.
+VERIFIES_OFTEN = {"integrity.interval_ms": 1000}
+
 
 @contextlib.contextmanager
 def _cleanup(folder, servers):

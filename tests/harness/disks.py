@@ -1,4 +1,4 @@
-"""Small file systems, which a test can fill."""
+"""Small file systems, which a test can fill, and damaged files."""
 import os
 import shutil
 import subprocess
@@ -33,3 +33,15 @@ def fill_small_disk(node, free_mib):
     with open(filler, "w") as file:
         os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(filler).free - free_mib * MIB)
     return filler
+
+
+def flip_a_bit(node, pattern, text):
+    """Changes the files in place.  Returns how many of them had the text."""
+    count = 0
+    for path in node.data_dir.glob(pattern):
+        if path.is_file() and (offset := path.read_bytes().find(text)) >= 0:
+            with open(path, "r+b") as file:
+                os.pwrite(file.fileno(), bytes([text[0] ^ 1]), offset)
+                os.fsync(file.fileno())
+            count += 1
+    return count

@@ -26,7 +26,7 @@ def run_server(node, *flags, code):
     done = subprocess.run([*map(str, node.command()), *flags], capture_output=True, text=True,
                           timeout=TIMEOUT, check=False)
     assert done.returncode == code, done
-    return done.stderr
+    return done.stdout + done.stderr
 
 
 def refused_start(node):

@@ -12,7 +12,7 @@ from harness import CLIENT, MIB, Cluster, Program, basic, equal, wait_for
 from harness.api import ok, refusal, request, turn_auth_on
 from harness.disks import fill_small_disk, small_disk, use_small_disk
 from harness.keyspaces import await_agreement, create, folders
-from harness.programs import client
+from harness.programs import client, salvage
 
 LARGE = secrets.token_bytes(3 << 20)
 
@@ -221,15 +221,7 @@ def test_a_lost_quorum_is_salvaged():
         for node in cluster.nodes[1:]:
             node.kill()
         survivor = cluster[2]
-        original, survivor.data_dir = survivor.data_dir, cluster.dir / "copy"
-        shutil.copytree(original, survivor.data_dir)
-        (survivor.data_dir / "SALVAGE").touch()
-        logged = len(survivor.log())
-        survivor.start()
-        client(survivor, "--keyspace=events", "snapshot", "save", file, "--consistency=stale")
-        assert f"at {first.raft_address}" not in survivor.log()[logged:], "it has dialed a member"
-        survivor.stop()
-        survivor.data_dir = original
+        salvage(survivor, file, "events")
         survivor.restart()
 
         client(first, "keyspace", "delete", "events", "--force")

@@ -133,14 +133,14 @@ def test_its_damage_leaves_the_rest_for_a_salvage():
         before = stores()
         assert "/journal: " in refused_start(node)
         equal(stores(), before)
-        assert "--salvage-without-journal" in salvage(node, cluster.dir / "a", "a", code=1)
-        assert "may lack their last writes" in salvage(node, cluster.dir / "a", "a", "--salvage-without-journal")
+        assert "lost in a: any writes after" in salvage(node, cluster.dir / "a", "a", code=1)
+        salvage(node, cluster.dir / "b", "b", "--salvage-without-journal")
         shutil.rmtree(node.data_dir / "journal")
-        assert "salvage that first" in refused_start(node)
-        (node.data_dir / "SALVAGE").touch()
-        node.restart()
-        check(node, written)
-        assert "may lack their last writes" in node.log()
+        assert "salvage" in refused_start(node)
+        assert "lost in c: any writes after" in salvage(node, cluster.dir / "c", "c", code=1)
+        for path in written:
+            name, _, key = path.removeprefix("/keyspaces/").partition("/kv/")
+            assert name == "d" or key.encode() in (cluster.dir / name).read_bytes(), path
 
 
 def test_an_old_copy_refuses_the_start():

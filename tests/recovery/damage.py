@@ -2,31 +2,16 @@
 import contextlib
 import http.client
 import itertools
-import os
 import threading
 
-from harness import Cluster, wait_for
+from harness import VERIFIES_OFTEN, Cluster, wait_for
 from harness.api import ok, request
+from harness.disks import flip_a_bit
 from harness.keyspaces import await_agreement
-
-# At the default, the first verification would begin after up to an hour.
-VERIFIES_OFTEN = {"integrity.interval_ms": 1000}
 
 
 def repairing_cluster(size=3, **arguments):
     return Cluster(size, settings=VERIFIES_OFTEN, **arguments)
-
-
-def flip_a_bit(node, pattern, text):
-    """Changes the files in place.  Returns how many of them had the text."""
-    count = 0
-    for path in node.data_dir.glob(pattern):
-        if path.is_file() and (offset := path.read_bytes().find(text)) >= 0:
-            with open(path, "r+b") as file:
-                os.pwrite(file.fileno(), bytes([text[0] ^ 1]), offset)
-                os.fsync(file.fileno())
-            count += 1
-    return count
 
 
 def damage(node, pattern, text):

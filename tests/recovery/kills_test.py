@@ -8,9 +8,10 @@ import json
 import os
 import shutil
 
-from damage import await_health, flip_a_bit
+from damage import await_health
 from harness import MIB, Cluster, equal, spawn, wait_for
 from harness.api import ok, request
+from harness.disks import flip_a_bit
 from harness.io_faults import with_io_faults
 from harness.keyspaces import await_agreement, create
 
@@ -25,7 +26,7 @@ def forget_earlier_damage(node):
     """A node is replaced only once a day."""
     identity = json.loads((node.data_dir / "node.json").read_text())
     identity.pop("damage_time_ms", None)
-    del identity["crc32c"]
+    identity.pop("crc32c", None)
     (node.data_dir / "node.json").write_text(json.dumps(identity))
 
 

@@ -6,10 +6,10 @@ import json
 import os
 import shutil
 
-from damage import await_health, flip_a_bit, repairing_cluster
+from damage import await_health, repairing_cluster
 from harness import Cluster, equal, wait_for
 from harness.api import ok, refusal, request, turn_auth_on
-from harness.keyspaces import add_host, await_agreement, await_plan, create, encrypted_node
+from harness.keyspaces import add_host, await_agreement, await_plan, create, encrypted_node, own_stub, with_listeners
 from harness.programs import client, run_client
 
 
@@ -158,12 +158,28 @@ def test_a_damaged_survivor_needs_consent_and_keeps_its_keyspaces():
         await_agreement(survivor, "default")
         lost.kill()
         damaged.stop()
-        assert flip_a_bit(damaged, "log/*/*.log", value[:64])
+        shutil.rmtree(damaged.data_dir / "state")
         damaged.start()
         wait_for("the warning", lambda: "are damaged, and may have newer writes: node2" in client(
             survivor, "cluster", "recover", "--lost=node3", code=5))
-        assert "waits for its repair" in client(survivor, "cluster", "recover", "--lost=node2,node3", code=5)
+        client(survivor, "cluster", "recover", "--lost=node2,node3", "--dry-run")
         assert "single" not in client(survivor, "cluster", "recover", "--lost=node3", "--force")
         wait_for("the repair", lambda: "this node is repaired" in damaged.log())
         await_health(survivor)
         equal(ok(damaged, "GET", "/keyspaces/single/kv/k?raw"), b"v")
+
+
+def test_no_recovery_keeps_an_alarm():
+    with with_listeners(2, "events") as (survivor, lost):
+        create(survivor, "events")
+        for maintenance in survivor.maintenance, own_stub(survivor, "etcdserverpb.Maintenance"):
+            maintenance.Alarm(action="ACTIVATE", memberID=maintenance.Status().header.member_id, alarm="NOSPACE")
+        for name in "default", "events":
+            equal(refusal(survivor, "PUT", f"/keyspaces/{name}/kv/k", "v")[0], 507)
+            ok(survivor, "GET", f"/keyspaces/{name}/kv?limit=1")
+        lost.kill()
+        await_plan(survivor, lost)
+        client(survivor, "cluster", "recover", "--lost", lost.name)
+        wait_for("the recovery", lambda: request(survivor, "POST", "/keyspaces/events/recover", {})[0] < 300)
+        for name in "default", "events":
+            wait_for("a put", lambda name=name: request(survivor, "PUT", f"/keyspaces/{name}/kv/k", "v")[0] < 300)

@@ -11,7 +11,7 @@ from harness import MIB, Cluster, equal, wait_for
 from harness.api import ok, refusal, request, turn_auth_on
 from harness.disks import fill_small_disk, use_small_disk
 from harness.keyspaces import add_host, await_agreement, create, encrypted_node, folders, nodes_of
-from harness.programs import client
+from harness.programs import client, salvage
 
 RECOVER = "/cluster/recover-keyspace"
 VALUE = os.urandom(MIB // 2)
@@ -128,12 +128,8 @@ def test_a_damaged_survivor_leaves_the_others():
         said = client(first, "keyspace", "recover", "events", "--from", first.name, "--force", code=5)
         assert "has kept the surviving replicas" in said, said
         other.kill()
-        original, other.data_dir = other.data_dir, shutil.copytree(other.data_dir, cluster.dir / "copy")
-        (other.data_dir / "SALVAGE").touch()
-        other.start()
-        wait_for("the salvage", lambda: request(other, "GET", "/keyspaces/events/kv/3?raw&consistency=stale")[2] == VALUE)
-        other.stop()
-        other.data_dir = original
+        salvage(other, cluster.dir / "saved", "events")
+        assert VALUE[:64] in (cluster.dir / "saved").read_bytes()
         other.restart()
         await_loss(first)
         assert "with 4 keys" in client(first, "keyspace", "recover", "events", "--from", other.name)

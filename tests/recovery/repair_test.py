@@ -5,12 +5,12 @@ Method: flips bits in the files of real servers.  Only the interval of the verif
 import concurrent.futures
 import contextlib
 import os
+import shutil
 import sqlite3
-import subprocess
 import time
 
-from damage import VERIFIES_OFTEN, await_health, files_of, flip_a_bit, repairing_cluster, under_writes
-from harness import MIB, TIMEOUT, Cluster, equal, wait_for
+from damage import await_health, await_log, damage, files_of, repairing_cluster, under_writes
+from harness import MIB, TIMEOUT, VERIFIES_OFTEN, Cluster, equal, wait_for
 from harness.api import ok, request, turn_auth_on
 from harness.keyspaces import add_host, await_agreement, create, encrypted_node, folders
 from harness.programs import refused_start, run_client
@@ -26,10 +26,6 @@ def fill(node, name):
     ok(node, "PUT", f"/keyspaces/{name}/kv/cold", VALUE)
 
 
-def damage_value(node, pattern):
-    damage(node, pattern, PIECE)
-
-
 def status_of(node):
     return ok(node, "GET", "/keyspaces/events/cluster/status")
 
@@ -40,6 +36,23 @@ def take_leadership(node):
 
 def await_status(node, text):
     wait_for(f"the status '{text}'", lambda: text in run_client(node, "cluster-status").stderr)
+
+
+@contextlib.contextmanager
+def mended(node):
+    before = node.log().count("the damage is gone")
+    yield
+    await_log(node, "the damage is gone", before + 1)
+
+
+def lose_state(node, folder):
+    shutil.rmtree(*node.data_dir.glob(folder + "state"), ignore_errors=True)
+
+
+def stop_the_last_copy(node):
+    node.stop()
+    lose_state(node, "replicas/*/")
+    node.restart()
 
 
 @contextlib.contextmanager
@@ -66,12 +79,12 @@ def test_a_value_a_log_and_a_table_of_a_keyspace():
         for number, value in enumerate(small):
             ok(first, "PUT", f"/keyspaces/events/kv/small/{number:03}", value)
         with under_writes(first, third, "default", "events"):
-            with rebuilt(first, "events"):
-                damage(first, "replicas/*/state/*/*.val")
-            with rebuilt(second, "events"):
-                damage(second, "replicas/*/log/*/*.log")
+            with mended(first):
+                damage(first, "replicas/*/state/*/*.val", PIECE)
+            with mended(second):
+                damage(second, "replicas/*/log/*/*.log", PIECE)
             third.restart()  # LevelDB writes a table
-            with rebuilt(third, "events"):
+            with mended(third):
                 damage(third, "replicas/*/state/*/*.ldb", small[100][50:66])
         for node in cluster.nodes:
             equal(ok(node, "GET", "/keyspaces/events/kv/cold?raw"), VALUE)
@@ -79,9 +92,13 @@ def test_a_value_a_log_and_a_table_of_a_keyspace():
             assert node.metric("kvstore_damage_timestamp_seconds") > 0
             wait_for("a pass", lambda node=node: node.status()["verified_time_ms"])
 
-        damage(first, "replicas/*/state/*/*.val")
-        await_status(second, "damaged twice in a day")
-        first.restart()
+
+def test_a_keyspace_is_replaced_once_a_day():
+    with Cluster(3) as (first, second, _):
+        create(first, "events")
+        with under_writes(second, first, "events"), rebuilt(first, "events"):
+            lose_state(first, "replicas/*/")
+        lose_state(first, "replicas/*/")
         await_status(second, "damaged twice in a day")
         with rebuilt(first, "events"):
             run_client(second, "member", "rebuild", first.name)
@@ -94,7 +111,7 @@ def test_the_leader_of_default_keeps_its_other_replicas():
         fill(victim, "single")
         fill(other, "default")
         with under_writes(other, victim, "default"):
-            damage(victim, "state/*/*.val")
+            lose_state(victim, "")
             await_log(victim, "this node is repaired")
         victim.restart()
         await_health(other)
@@ -102,7 +119,7 @@ def test_the_leader_of_default_keeps_its_other_replicas():
             equal(ok(victim, "GET", f"/keyspaces/{name}/kv/cold?raw"), VALUE)
         equal({"set-aside", "stand-in", "DAMAGED", "REPAIR"} & set(os.listdir(victim.data_dir)), set())
 
-        damage(victim, "state/*/*.val")
+        lose_state(victim, "")
         equal(victim.wait_exit(), 1)
         assert "twice in a day" in refused_start(victim)
 
@@ -118,12 +135,8 @@ def test_damage_at_the_start_waits_for_a_majority():
         fill(victim, "default")
         third.stop()
         victim.stop()
-        [segment] = victim.data_dir.glob("log/*/*.log")
-        damage(victim, "log/*/*.log", segment.read_bytes()[MIB:MIB + 64])
+        lose_state(victim, "")
         before = files_of(victim.data_dir / "log")
-        done = subprocess.run([*map(str, victim.command()), "--detailed-exit-code"], capture_output=True,
-                              timeout=TIMEOUT, check=False)
-        equal(done.returncode, 3)
         for _ in range(2):
             victim.start()
             wait_for("the cause", lambda: b"until a majority" in victim.http("GET", "/health")[1])
@@ -137,21 +150,19 @@ def test_damage_at_the_start_waits_for_a_majority():
         equal(request(victim.using(authorization=None), "GET", "/kv/cold")[0], 401)
 
 
-def test_the_last_copy_stays():
-    with repairing_cluster(1) as cluster:
-        node = cluster[0]
+def test_a_last_copy_that_does_not_open_stays():
+    with repairing_cluster(1) as (node,):
         create(node, "events")
         fill(node, "events")
-        fill(node, "default")
-        damage(node, "replicas/*/state/*/*.val")
+        stop_the_last_copy(node)
         await_status(node, "not a healthy majority")
-        node.stop()
-        before = files_of(node.data_dir / "replicas")
+        before = files_of(*node.data_dir.glob("replicas/*/log"))
         node.restart()
         await_status(node, "not a healthy majority")
-        damage(node, "state/*/*.val")
-        equal(node.wait_exit(), 1)
-        assert files_of(node.data_dir / "replicas") == before
+        node.stop()
+        lose_state(node, "")
+        assert "it has no other member" in refused_start(node)
+        assert files_of(*node.data_dir.glob("replicas/*/log")) == before
 
 
 def test_a_damaged_last_copy_is_replaced_only_by_force():
@@ -160,22 +171,21 @@ def test_a_damaged_last_copy_is_replaced_only_by_force():
         create(node, "events")
         fill(node, "events")
         run_client(node, "--keyspace=events", "snapshot", "save", file)
-        damage(node, "replicas/*/state/*/*.val")
+        stop_the_last_copy(node)
         await_status(node, "not a healthy majority")
         run_client(node, "snapshot", "restore", file, "--data-dir", node.data_dir, "--as-keyspace=events")
         recover = ["keyspace", "recover", "events", "--restore-on", node.name]
         assert "damaged replica" in run_client(node, *recover, code=5).stderr
-        with rebuilt(node, "events"):
-            run_client(node, *recover, "--force")
+        run_client(node, *recover, "--force")
         equal(ok(node, "GET", "/keyspaces/events/kv/cold?raw"), VALUE)
 
 
-def test_a_recovery_deletes_a_damaged_replica_only_by_force():
+def test_a_recovery_leaves_out_a_damaged_replica_only_by_force():
     with repairing_cluster(2) as cluster:
         node = cluster[0]
         create(node, "events")
         fill(node, "events")
-        damage(node, "replicas/*/state/*/*.val")
+        stop_the_last_copy(node)
         await_status(node, "keyspace recover events")
         recover = "keyspace", "recover", "events"
         assert "damaged replica on node1" in run_client(node, *recover, code=5).stderr
@@ -183,14 +193,13 @@ def test_a_recovery_deletes_a_damaged_replica_only_by_force():
         equal(ok(cluster[1], "GET", "/keyspaces/events/kv/cold?raw"), VALUE)
 
 
-def test_verify_only_stops_the_node():
-    cluster = repairing_cluster(1)
-    cluster[0].settings["integrity.mode"] = "verify"
-    with cluster:
-        fill(cluster[0], "default")
-        damage(cluster[0], "log/*/*.log")
-        equal(cluster[0].wait_exit(), 1)
-        assert "was found damaged" in refused_start(cluster[0])
+def test_verify_only_reports():
+    with Cluster(3, settings=VERIFIES_OFTEN | {"integrity.mode": "verify"}) as (node, other, _):
+        fill(node, "default")
+        damage(node, "state/*/*.val", PIECE)
+        await_status(other, "integrity.mode does not allow its repair")
+        ok(node, "PUT", "/kv/later", "v")
+        equal(ok(other, "GET", "/kv/cold?raw"), VALUE)
 
 
 def test_data_that_differs():
@@ -218,6 +227,13 @@ def test_data_that_differs():
         first.wait_ready()
         await_status(first, "no majority agrees")
         equal(list(cluster.dir.glob("*/replicas/*/DAMAGED")), [])
+
+        for node in cluster.nodes:
+            node.stop()
+            del node.settings["integrity.interval_ms"]
+        for node in cluster.nodes:
+            node.start()
+        await_status(first, "no majority agrees")
 
 
 def test_the_leader_lacks_the_first_key_of_a_part():
@@ -326,6 +342,24 @@ def write_into_the_journal(node, names):
         return any(text in path.read_bytes() for path in node.data_dir.glob("journal/*/*.log"))
     wait_for("a shared sync", has_text)
     return text
+
+
+def test_the_journal_on_a_file_system_without_exchanges():
+    with repairing_cluster(1) as cluster:
+        node, names = cluster[0], ["events", "jobs", "locks"]
+        command = node.command
+        node.command = lambda: ["strace", "-fD", "--seccomp-bpf", "-o", cluster.dir / "trace", "-e", "trace=renameat2",
+                                "-e", "inject=renameat2:error=EINVAL", *command()]
+        node.restart()
+        for name in names:
+            create(node, name)
+        damage(node, "journal/*/*.log", write_into_the_journal(node, names))
+        await_log(node, "replacing the journal")
+        text = write_into_the_journal(node, names)
+        node.kill()
+        node.command = command
+        node.restart()
+        equal(ok(node, "GET", "/keyspaces/jobs/kv/k?raw"), text)
 
 
 def test_the_journal():

@@ -4,11 +4,12 @@ Method: damages real servers where no healthy majority, or no room, can simply r
 Only the interval of the verification is shortened.
 """
 import errno
+import json
 import os
 import shutil
 import time
 
-from damage import await_health, await_log, damage, files_of, repairing_cluster, under_writes
+from damage import await_log, damage, files_of, repairing_cluster, under_writes
 from harness import MIB, Cluster, equal, wait_for
 from harness.api import ok, refusal, request
 from harness.disks import fill_small_disk, small_disk, use_small_disk
@@ -75,6 +76,7 @@ def test_a_recovery_keeps_replicas_with_a_bad_value():
         for node in nodes:
             damage(node, STATE, piece("a"))
         for node in nodes:
+            request(node, "GET", "/kv/a")
             await_log(node, "is damaged")
         for node in nodes:
             node.stop()
@@ -148,7 +150,7 @@ def test_the_last_copy_serves_what_is_intact():
             ok(node, "PUT", "/kv/later", "v")
             node.restart()
         node.stop()
-        assert "the key 'b'" in run_server(node, "--salvage", file, code=1)
+        assert "lost in default: the key 'b'" in run_server(node, "--salvage", file, code=1)
         node.data_dir = cluster.dir / "new"
         node.flags = ["--bootstrap"]
         client(node, "snapshot", "restore", file, "--data-dir", node.data_dir)
@@ -234,10 +236,12 @@ def test_a_repair_without_room_waits_and_says_so():
     with cluster:
         fill(other, VALUES | {f"bulk/{number}": os.urandom(MIB) for number in range(120)})
         ok(victim, "POST", "/admin/snapshot")
-        filler = fill_small_disk(victim, 400)
+        wait_for("a short log", lambda: victim.metric('kvstore_storage_bytes{part="log"}') < 70 * MIB)
+        filler = fill_small_disk(victim, json.loads((small_disk(victim) / "disk.json").read_text())["reserve_bytes"] // MIB + 100)
         own_dir, victim.data_dir = victim.data_dir, small_disk(victim)
         damage(victim, STATE, piece("a"))
         victim.data_dir = own_dir
+        request(victim, "GET", "/kv/a")
         wait_for("the cause", lambda: "above the disk reserve" in problems(other))
         for _ in range(30):
             ok(other, "PUT", "/kv/later", "v")
@@ -303,7 +307,7 @@ def check_lost_files(remove):
         new = cluster.make_node("--bootstrap")
         client(new, "snapshot", "restore", file, "--data-dir", new.data_dir)
         new.restart()
-        await_health(new)
+        wait_for("the keyspace", lambda: request(new, "GET", "/keyspaces/events/kv/small/0")[0] == 200)
         for keyspace in "default", "events":
             check_readable(new, SMALL, keyspace)
 
@@ -343,12 +347,13 @@ def test_images_of_different_ages_can_be_recovered():
         for age, node in enumerate(cluster.nodes):
             for number in range(10):
                 wait_for("a put", lambda at=node, key=f"{age}/{number}": request(at, "PUT", f"/kv/{key}", "v")[0] < 300)
-            await_agreement(node, "default")
-            for one in cluster.nodes:  # each saves what it knows of the others
-                one.stop()
+            index = node.status()["commit_index"]
+            wait_for("its knowledge of the others", lambda at=node, index=index: sum(
+                isinstance(held, int) and held >= index
+                for held in json.loads((at.data_dir / "acknowledged.json").read_text()).values()) == 2)
+            node.stop()
             shutil.copytree(node.data_dir, node.data_dir.with_suffix(".image"), ignore=shutil.ignore_patterns("ballast"))
-            for one in cluster.nodes:
-                one.start()
+            node.restart()
         for node in cluster.nodes:
             node.kill()
             shutil.rmtree(node.data_dir)

@@ -1,122 +1,123 @@
-"""Goal: damage in one keyspace does not prevent the salvage of the others on its node.
+"""Goal: a salvage saves every intact key of every keyspace, lists the rest, and changes nothing.
 
-Method: damages one kind of file of a stopped node, and runs it with --salvage or the file SALVAGE.
+Method: damages one kind of file of a stopped node, runs it with --salvage, and restores the files.
 """
-import contextlib
-import http.client
+import json
 import os
 import shutil
-import subprocess
 
 from damage import files_of
-from harness import MIB, TIMEOUT, Cluster, equal, wait_for
+from harness import MIB, Cluster, equal, wait_for
 from harness.api import ok, request
-from harness.keyspaces import create
-from harness.programs import client, refused_start, salvage
+from harness.disks import flip_a_bit
+from harness.keyspaces import add_host, create, encrypted_node
+from harness.programs import client, run_server, salvage
 
 VALUE = os.urandom(MIB // 2)
+SMALL = {f"small/{number:03}": os.urandom(100) for number in range(300)}
 
 
-def stopped_node(cluster):
+def stopped_node(cluster, keeps_log=False):
+    """Unless it `keeps_log`, only the state of the keyspace `bad` has its values."""
     node = cluster[0]
     for name in "bad", "good":
         create(node, name)
+    for key, value in SMALL.items():
+        ok(node, "PUT", f"/keyspaces/bad/kv/{key}", value)
+    for name in "bad", "good", "default":
         ok(node, "PUT", f"/keyspaces/{name}/kv/k", VALUE)
-    ok(node, "PUT", "/kv/k", VALUE)
+    node.restart()  # LevelDB writes a table
+    if not keeps_log:
+        ok(node, "POST", "/keyspaces/bad/admin/snapshot")
     node.stop()
     return node
 
 
-def flip_a_bit_of_the_value(node, folder):
-    [path] = [path for path in node.data_dir.glob(folder + "/**/*")
-              if path.is_file() and VALUE[1000:1064] in path.read_bytes()]
-    content = bytearray(path.read_bytes())
-    content[content.index(VALUE[1000:1064])] ^= 1
-    path.write_bytes(content)
-
-
-def read_until_it_stops(node, path):
-    node.restart()
-    with contextlib.suppress(OSError, http.client.HTTPException):
-        request(node, "GET", path)
-    node.wait_exit()
-
-
-def is_left_out(node):
-    assert request(node, "GET", "/keyspaces/bad/kv/k?consistency=stale")[0] >= 500
-    return "keyspace 'bad' cannot be salvaged" in node.log()
-
-
-def check_command(cluster, node):
-    file, before = cluster.dir / "good", files_of(node.data_dir)
-    salvage(node, file, "good")
-    assert VALUE[1000:1064] in file.read_bytes()
-    client(node, "snapshot", "status", file)
+def check_salvage(cluster, node, code=0):
+    """Returns the messages, and the keys of `bad` that are missing after a restore."""
+    file, before = cluster.dir / "saved", files_of(node.data_dir)
+    said = run_server(node, "--salvage", file, code=code)
     assert files_of(node.data_dir) == before
+    for name in "saved", "saved.good":
+        assert VALUE[1000:1064] in (cluster.dir / name).read_bytes()
+    new = cluster.make_node("--bootstrap")
+    client(new, "snapshot", "restore", cluster.dir / "saved.bad", "--data-dir", new.data_dir)
+    new.restart()
+    found = {key: request(new, "GET", f"/kv/{key}?raw") for key in [*SMALL, "k"]}
+    for key, (status, _, value) in found.items():
+        assert status == 404 or value == SMALL.get(key, VALUE), (key, status)
+    return said, [key for key, (status, _, _) in found.items() if status == 404]
 
 
-def check_salvage(cluster, node):
-    check_command(cluster, node)
-    assert "bad" in salvage(node, cluster.dir / "nothing", "bad", code=1)
-    equal(list(cluster.dir.glob("nothing*")), [])
-    (node.data_dir / "SALVAGE").touch()
-    for attempt in range(2):
-        node.restart()
-        wait_for("the refusal", lambda: is_left_out(node))
-        wait_for("the other keyspace", lambda: request(node, "GET", "/keyspaces/good/kv/k")[0] == 200)
-        equal(ok(node, "GET", "/keyspaces/good/kv/k?raw&consistency=stale"), VALUE)
-        client(node, "--keyspace=good", "snapshot", "save", cluster.dir / f"good{attempt}", "--consistency=stale")
-        node.stop()
-    (node.data_dir / "SALVAGE").unlink()
-    assert "cannot rejoin" in refused_start(node)
+def test_a_damaged_log_costs_nothing_that_the_state_has():
+    with Cluster() as cluster:
+        node = stopped_node(cluster, keeps_log=True)
+        assert flip_a_bit(node, "replicas/bad.*/log/*/*.log", VALUE[1000:1064])
+        equal(check_salvage(cluster, node)[1], [])
 
 
-def test_a_damaged_log():
+def test_a_missing_state_costs_nothing_that_the_log_has():
+    with Cluster() as cluster:
+        node = stopped_node(cluster, keeps_log=True)
+        shutil.rmtree(*node.data_dir.glob("replicas/bad.*/state"))
+        equal(check_salvage(cluster, node)[1], [])
+
+
+def test_a_missing_log_is_reported():
     with Cluster() as cluster:
         node = stopped_node(cluster)
-        flip_a_bit_of_the_value(node, "replicas/bad.*/log")
-        assert "salvage that first" in refused_start(node)
-        check_salvage(cluster, node)
+        shutil.rmtree(*node.data_dir.glob("replicas/bad.*/log"))
+        said, missing = check_salvage(cluster, node, code=1)
+        assert "lost in bad: any writes after revision" in said and not missing, said
 
 
-def test_a_missing_state():
+def test_damaged_small_files_of_the_engine_cost_nothing():
+    for pattern, text in ("log/ENGINE", b"log-file"), ("state/ENGINE", b"kvstore"), ("state/CURRENT", b"leveldb"):
+        with Cluster() as cluster:
+            node = stopped_node(cluster)
+            assert flip_a_bit(node, "replicas/bad.*/" + pattern, text)
+            equal(check_salvage(cluster, node, code=int(pattern == "log/ENGINE"))[1], [])
+
+
+def test_a_missing_manifest_costs_nothing():
+    with Cluster() as cluster:
+        node = stopped_node(cluster)
+        next(node.data_dir.glob("replicas/bad.*/state/*/MANIFEST-*")).unlink()
+        equal(check_salvage(cluster, node)[1], [])
+
+
+def test_a_damaged_value_costs_its_key():
+    for engine in "leveldb", "sqlite":
+        with Cluster(engine=engine) as cluster:
+            node = stopped_node(cluster)
+            assert flip_a_bit(node, "replicas/bad.*/state/*/*", VALUE[1000:1064])
+            said, missing = check_salvage(cluster, node, code=1)
+            assert "lost in bad: the key 'k'" in said and missing == ["k"], said
+
+
+def test_a_damaged_block_costs_the_keys_in_it():
+    with Cluster() as cluster:
+        node = stopped_node(cluster)
+        assert flip_a_bit(node, "replicas/bad.*/state/*/*.ldb", SMALL["small/150"][20:36])
+        said, missing = check_salvage(cluster, node, code=1)
+        assert "small/150" in missing and len(missing) < 150, missing
+        assert "lost in bad: any keys after 'small/" in said, said
+
+
+def test_a_keyspace_without_files_does_not_stop_the_others():
     with Cluster() as cluster:
         node = stopped_node(cluster)
         shutil.rmtree(*node.data_dir.glob("replicas/bad.*/state"))
-        check_salvage(cluster, node)
+        assert "keyspace 'bad'" in run_server(node, "--salvage", cluster.dir / "saved", code=1)
+        equal(sorted(path.name for path in cluster.dir.glob("saved*")), ["saved", "saved.good"])
+        assert "no keyspace 'typo'" in salvage(node, cluster.dir / "nothing", "typo", code=1)
+        assert "needs a name" in salvage(node, cluster.dir / "nothing", "", code=2)
+        equal(list(cluster.dir.glob("nothing*")), [])
 
 
-def test_a_damaged_name_of_the_engine():
+def test_marked_data_is_saved_on_request():
     with Cluster() as cluster:
         node = stopped_node(cluster)
-        [marker] = node.data_dir.glob("replicas/bad.*/log/ENGINE")
-        marker.write_text(marker.read_text().replace("log-file", "log-gile"))
-        check_salvage(cluster, node)
-
-
-def test_damage_that_the_salvage_finds():
-    with Cluster() as cluster:
-        node = stopped_node(cluster)
-        flip_a_bit_of_the_value(node, "replicas/bad.*/state")
-        check_salvage(cluster, node)
-
-
-def test_damage_that_has_stopped_the_node():
-    with Cluster() as cluster:
-        node = stopped_node(cluster)
-        flip_a_bit_of_the_value(node, "replicas/bad.*/state")
-        read_until_it_stops(node, "/keyspaces/bad/kv/k")
-        assert "salvage that first" in refused_start(node)
-        output = subprocess.check_output([*map(str, node.command()), "--salvage", cluster.dir / "default",
-                                          "--salvage-keyspace=default"], stderr=subprocess.STDOUT, text=True, timeout=TIMEOUT)
-        assert "is missing" not in output and "without a journal" not in output, output
-        check_salvage(cluster, node)
-
-
-def test_marked_data_is_saved_on_request_if_it_is_readable():
-    with Cluster() as cluster:
-        node = stopped_node(cluster)
-        flip_a_bit_of_the_value(node, "replicas/bad.*/state")
         for folder in node.data_dir, *node.data_dir.glob("replicas/*"):
             (folder / "DAMAGED").write_text("the leader contradicts it\n")
         before = files_of(node.data_dir)
@@ -124,32 +125,53 @@ def test_marked_data_is_saved_on_request_if_it_is_readable():
             assert "--salvage-damaged" in salvage(node, cluster.dir / name, name, code=1)
             assert "may differ" in salvage(node, cluster.dir / name, name, "--salvage-damaged")
             assert VALUE[1000:1064] in (cluster.dir / name).read_bytes()
-        salvage(node, cluster.dir / "bad", "bad", "--salvage-damaged", code=1)
         assert files_of(node.data_dir) == before
 
 
-def test_a_refused_salvage_does_not_advise_deleting_data():
-    with Cluster() as cluster:
-        node = stopped_node(cluster)
-        flip_a_bit_of_the_value(node, "state")
-        read_until_it_stops(node, "/kv/k")
-        check_command(cluster, node)
-        assert "no keyspace 'typo'" in salvage(node, cluster.dir / "nothing", "typo", code=1)
-        assert "needs a name" in salvage(node, cluster.dir / "nothing", "", code=2)
-        (node.data_dir / "SALVAGE").touch()
-        message = refused_start(node)
-        assert "try another node" in message and "empty" not in message, message
-
-
-def test_a_node_that_was_killed_while_it_was_new_is_readable():
+def test_a_node_that_was_killed_while_it_was_new():
     with Cluster(2) as cluster:
         node = cluster[0]
         create(node, "young")
-        ok(node, "PUT", "/keyspaces/young/kv/k", "v")
+        ok(node, "PUT", "/keyspaces/young/kv/k", VALUE)
         for one in cluster.nodes:
             one.kill()
         for folder in node.data_dir, *node.data_dir.glob("replicas/young.*"):
             (folder / "CATCHING_UP").touch()
-        (node.data_dir / "SALVAGE").touch()
-        node.start()
-        wait_for("the key", lambda: ok(node, "GET", "/keyspaces/young/kv/k?consistency=stale"))
+        salvage(node, cluster.dir / "young", "young")
+        assert VALUE[1000:1064] in (cluster.dir / "young").read_bytes()
+
+
+def test_it_has_the_last_write_and_is_encrypted():
+    with encrypted_node(2) as cluster:
+        leader, (node,) = cluster.leader(), cluster.followers()
+        file = cluster.dir / "snapshot"
+        assert "stop it first" in run_server(node, "--salvage", file, code=1)
+        revision = leader.kv.Put(key=b"last").header.revision
+        node.kill()
+        before = files_of(node.data_dir)
+        assert "must be outside" in run_server(node, "--salvage", node.data_dir / "snapshot", code=1)
+        run_server(node, "--salvage", file, code=0)
+        assert "already exists" in run_server(node, "--salvage", file, code=1)
+        assert files_of(node.data_dir) == before and list(cluster.dir.glob("snapshot*")) == [file]
+        assert "encrypted" in client(node, "snapshot", "status", file, code=5)
+        status = client(node, "--format=json", "snapshot", "status", file, "--key-file", cluster.dir / "master.key")
+        equal(json.loads(status)["revision"], revision)
+        node.restart()
+        assert "no data of a cluster" in run_server(cluster.make_node(), "--salvage", cluster.dir / "empty", code=1)
+
+
+def test_it_names_the_keyspaces_of_other_nodes():
+    with Cluster() as cluster:
+        node = cluster[0]
+        create(node, "events", replicas=1)
+        host = add_host(cluster)
+        create(node, "far", nodes=[host.name])
+        wait_for("its files", lambda: list(host.data_dir.glob("replicas/far.*")))
+        host.stop()
+        node.stop()
+        assert "host-only" in run_server(host, "--salvage", cluster.dir / "snapshot", code=1)
+        assert f"keyspace far: salvage it on {host.name}" in run_server(node, "--salvage", cluster.dir / "whole", code=0)
+        for name in "whole", "whole.events", "snapshot.far":
+            client(node, "snapshot", "status", cluster.dir / name)
+        salvage(node, cluster.dir / "narrow", "default")
+        equal(list(cluster.dir.glob("narrow*")), [cluster.dir / "narrow"])

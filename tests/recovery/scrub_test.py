@@ -10,8 +10,8 @@ import os
 import subprocess
 import sys
 
-from damage import VERIFIES_OFTEN
-from harness import MIB, Cluster, equal, wait_for
+from damage import await_log
+from harness import MIB, VERIFIES_OFTEN, Cluster, equal, wait_for
 from harness.api import ok
 from harness.keyspaces import encrypted_node
 
@@ -62,8 +62,7 @@ def check_found(cluster, pattern, value_bytes=100, offset=None):
         path = max(node.data_dir.glob(pattern), key=os.path.getsize)
         content = wait_for("the content", path.read_bytes)
         flip_on_the_disk(disk, path, content.index(value[value_bytes // 2:][:16]) if offset is None else offset % len(content))
-        equal(node.wait_exit(), 1)
-        assert "is damaged" in node.log()
+        await_log(node, "is damaged")
 
 
 def with_engine(name):
@@ -98,8 +97,7 @@ def test_deleted_files_that_are_still_open():
             ok(node, "PUT", "/kv/key", "value")
             node.restart()
             next(node.data_dir.glob(pattern)).unlink()
-            equal(node.wait_exit(), 1)
-            assert "is damaged" in node.log()
+            wait_for("the report", lambda at=node: "is damaged" in at.log() or "were deleted" in at.log())
 
 
 def test_cached_pages_of_sqlite():

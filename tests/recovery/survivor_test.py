@@ -3,18 +3,12 @@
 Method: kills all nodes of a real cluster, and follows docs/reference/recovery.md with one of them.
 """
 import json
-import shutil
-import subprocess
 import time
 
-from harness import CLIENT, TIMEOUT, Cluster, equal, prefix, wait_for
+from harness import Cluster, equal, prefix
+from harness.programs import client, refused_start, run_server
 
 KEYS = 100
-
-
-def client(*arguments):
-    subprocess.run([CLIENT, *arguments], check=True, timeout=TIMEOUT,
-                   stdout=subprocess.DEVNULL)
 
 
 def write_keys(node, count):
@@ -22,12 +16,10 @@ def write_keys(node, count):
         node.kv.Put(key=b"k/%d" % i, value=b"v")
 
 
-def restored_keys(cluster, survivor):
-    """Returns the number of keys in a new cluster that is created from the running survivor."""
-    file, new = cluster.dir / "survivor.snapshot", cluster.make_node("--bootstrap")
-    client("--server", f"127.0.0.1:{survivor.http_port}", "snapshot", "save", file,
-           "--consistency", "stale")
-    client("snapshot", "restore", file, "--data-dir", new.data_dir)
+def restored_keys(cluster):
+    """Returns the number of keys in a new cluster that is created from the file `snapshot`."""
+    new = cluster.make_node("--bootstrap")
+    client(new, "snapshot", "restore", cluster.dir / "snapshot", "--data-dir", new.data_dir)
     new.start()
     new.wait_ready()
     return new.kv.Range(count_only=True, **prefix(b"k/")).count
@@ -45,9 +37,8 @@ def check_salvage(log_plugin):
         equal((status, json.loads(body)["error"]["committed"]), (504, "unknown"))
         for node in leader, *followers:
             node.kill()
-        (leader.data_dir / "SALVAGE").touch()
-        leader.start()
-        equal(restored_keys(cluster, leader), KEYS)
+        run_server(leader, "--salvage", cluster.dir / "snapshot", code=0)
+        equal(restored_keys(cluster), KEYS)
 
 
 def test_salvage_log_file():
@@ -70,7 +61,8 @@ def test_applied_writes_need_no_salvage():
         for node in cluster.nodes:
             node.kill()
         survivor.start()
-        equal(restored_keys(cluster, survivor), KEYS)
+        client(survivor, "snapshot", "save", cluster.dir / "snapshot", "--consistency", "stale")
+        equal(restored_keys(cluster), KEYS)
 
 
 def test_a_crash_under_load_loses_no_revision_but_the_last():
@@ -87,27 +79,15 @@ def test_a_crash_under_load_loses_no_revision_but_the_last():
         assert survivor.kv.Range(key=b"k/0", serializable=True).header.revision in (shown, shown + 1)
 
 
-def test_salvaged_node_never_rejoins():
-    def check_refused(text):
-        done = subprocess.run(list(map(str, node.command())), capture_output=True, text=True,
-                              timeout=TIMEOUT)
-        assert done.returncode != 0 and text in done.stderr, done
-
+def test_a_node_that_was_salvaged_in_place_never_rejoins():
     with Cluster(2) as cluster:
-        node, other = cluster.nodes
+        node = cluster[0]
         write_keys(node, 1)
         node.kill()
         (node.data_dir / "SALVAGE").touch()
-        node.start()
-        node.stop()
-        node.start()
-        wait_for("the loss of the leader", lambda: other.status()["leader"] is None)
-        equal(other.http("PUT", "/api/v1/kv/k?timeout=3s", b"v")[0], 503)
-        node.stop()
+        assert "--salvage FILE --salvage-in-place" in refused_start(node)
         (node.data_dir / "SALVAGE").unlink()
-        check_refused("was started with the file SALVAGE")
-
-        shutil.rmtree(node.data_dir)
-        node.data_dir.mkdir()
-        (node.data_dir / "SALVAGE").touch()
-        check_refused("no data of a cluster to salvage")
+        run_server(node, "--salvage", cluster.dir / "snapshot", "--salvage-in-place", code=0)
+        assert "cannot rejoin its cluster" in refused_start(node)
+        run_server(node, "--salvage", cluster.dir / "again", "--salvage-in-place", code=0)
+        equal(restored_keys(cluster), 1)

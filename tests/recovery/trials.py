@@ -18,8 +18,7 @@ import shutil
 import subprocess
 import time
 
-from damage import VERIFIES_OFTEN
-from harness import OVERHEAD, Cluster, spawn, wait_for
+from harness import OVERHEAD, VERIFIES_OFTEN, Cluster, spawn, wait_for
 from harness.api import ok, request
 from harness.io_faults import with_io_faults
 from harness.keyspaces import await_agreement, create, encrypted_node
@@ -152,7 +151,7 @@ class Site:
                     readable.add(path)
                 elif b'"not_found"' in body:
                     raise AssertionError(f"{node.name} says that {path} does not exist")
-                elif b"damaged" not in body:
+                elif b"cannot read the key" not in body:
                     unavailable.add(keyspace)
         return readable
 
@@ -160,7 +159,7 @@ class Site:
         with contextlib.suppress(OSError, http.client.HTTPException):
             for name in KEYSPACES:
                 code, _, status = request(node, "GET", f"/keyspaces/{name}/cluster/status?health=true&timeout=1s")
-                if code != 200 or [(one["role"] , one["health"]["status"]) for one in status["members"]] != \
+                if code != 200 or [(one["role"], one.get("health", {}).get("status")) for one in status["members"]] != \
                         [("voter", "ok")] * len(self.cluster.nodes) or \
                         (status.get("verified_time_ms") or 0) < verified_after_ms:
                     return False

@@ -11,59 +11,10 @@ import time
 from harness import CLIENT, TIMEOUT, Cluster, Program, equal, wait_for
 
 
-
 def run(*command, code=0):
     done = subprocess.run(list(map(str, command)), capture_output=True, text=True, timeout=3 * TIMEOUT, check=False)
     assert done.returncode == code, done
     return done.stdout + done.stderr
-
-
-def files_of(folder):
-    return {path: (path.stat().st_size, path.stat().st_mtime_ns) for path in folder.rglob("*")}
-
-
-def test_salvage_has_the_last_write_and_changes_nothing():
-    cluster = Cluster(2)
-    key, snapshot = cluster.dir / "key", cluster.dir / "snapshot"
-    key.touch(0o600)
-    key.write_bytes(base64.b64encode(os.urandom(32)))
-    for node in cluster.nodes:
-        node.settings["encryption.key"] = f"file:{key}"
-    with cluster:
-        leader, (node,) = cluster.leader(), cluster.followers()
-        assert "stop it first" in run(*node.command(), "--salvage", snapshot, code=1)
-        revision = leader.kv.Put(key=b"last").header.revision
-        node.kill()
-        before = files_of(node.data_dir)
-        assert "outside" in run(*node.command(), "--salvage", node.data_dir / "snapshot", code=1)
-        run(*node.command(), "--salvage", snapshot)
-        assert "already exists" in run(*node.command(), "--salvage", snapshot, code=1)
-        equal((files_of(node.data_dir), list(cluster.dir.glob("snapshot*"))), (before, [snapshot]))
-        assert "encrypted" in run(CLIENT, "snapshot", "status", snapshot, code=5)
-        equal(json.loads(run(CLIENT, "--format=json", "snapshot", "status", snapshot, "--key-file", key))["revision"], revision)
-        node.restart()
-        assert "no data" in run(*cluster.make_node().command(), "--salvage", cluster.dir / "empty", code=1)
-
-
-def test_salvage_covers_all_keyspaces_of_the_node():
-    with Cluster() as cluster:
-        node, host = cluster[0], cluster.add_node(admit=False)
-        admin = [CLIENT, f"--server=127.0.0.1:{node.http_port}", "--timeout=30s"]
-        run(*admin, "keyspace", "create", "events", "--replicas=1")
-        run(*admin, "member", "add", host.name, host.raft_address, "--host-only")
-        host.wait_ready()
-        run(*admin, "keyspace", "create", "far", "--nodes", host.name)
-        host.stop()
-        node.stop()
-        assert "host-only" in run(*host.command(), "--salvage", cluster.dir / "snapshot", code=1)
-        said = run(*node.command(), "--salvage", cluster.dir / "whole")
-        assert f"keyspace far: salvage it on {host.name}" in said, said
-        for name in "whole", "whole.events", "snapshot.far":
-            run(CLIENT, "snapshot", "status", cluster.dir / name)
-        next(node.data_dir.glob("replicas/*/state/CURRENT")).write_text("junk")
-        assert "keyspace 'events'" in run(*node.command(), "--salvage", cluster.dir / "part", code=1)
-        run(*node.command(), "--salvage", cluster.dir / "narrow", "--salvage-keyspace=default")
-        equal([path.name for name in ("part*", "narrow*") for path in cluster.dir.glob(name)], ["part", "narrow"])
 
 
 def test_damage_has_its_own_exit_code_on_request():

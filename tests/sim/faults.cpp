@@ -95,6 +95,8 @@ constexpr std::array<const char*, kFaultCount> kNames = {
     "site restored",
     "rejoin",
     "replica damaged",
+    "values damaged",
+    "value lost everywhere",
     "replica differs",
     "no majority agrees",
     "keyspace recovered",

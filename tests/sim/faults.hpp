@@ -107,6 +107,8 @@ enum class Fault : uint8_t {
   kRejoin,
   // only in runs with repairs
   kReplicaDamaged,
+  kValuesDamaged,
+  kValueLostEverywhere,
   kReplicaDiffers,
   kNoMajorityAgrees,
   kKeyspaceRecovered,

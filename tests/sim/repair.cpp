@@ -25,6 +25,7 @@ class RepairRun final : private Probe {
     for (const uint64_t nodes = voters_ + world_.below(2); cluster_.size() < nodes;) {
       SimNode& added = cluster_[cluster_.add_node()];
       added.config.options.verify_interval_ms = 1'000;
+      added.config.options.repairs = true;
       added.probe = this;
     }
     keyspaces_ = std::make_unique<SimKeyspaces>(&cluster_);
@@ -48,6 +49,7 @@ class RepairRun final : private Probe {
       check_writes();
     }
     if (result_.good() && world_.chance(10)) outvote_by_copies();
+    if (result_.good() && world_.chance(50)) damage_values(world_.chance(50) ? "wide" : "default");
     keyspaces_.reset();
     result_.virtual_us = world_.now_us() - 1'000'000 * kMs;
     return std::move(result_);
@@ -138,8 +140,11 @@ class RepairRun final : private Probe {
   void on_fatal(SimNode& replica, const Status& why) override {
     const size_t i = node_of(replica.name());
     const bool is_damage = why.code() != Code::kEnd;
-    if (is_damage && faulty_.erase(replica.id()) == 0)
+    if (is_damage && !replica.damaged_pairs.empty()) {
+      if (!is_replaceable(replica)) return fail("damage never costs the quorum", replica.name());
+    } else if (is_damage && faulty_.erase(replica.id()) == 0) {
       return fail("only a faulty replica with a majority against it stops", why.message());
+    }
     if (&replica != &cluster_[i]) return keyspaces_->host(i).on_damage(replica.id());
     world_.after(0, [&replica, is_damage] {
       if (replica.running()) replica.crash(SimNode::Crash::kProcess);
@@ -151,7 +156,61 @@ class RepairRun final : private Probe {
     });
   }
 
+  bool is_replaceable(SimNode& replica) {
+    const Replicas all = replicas_of(replica.group() == 0 ? "default" : "wide");
+    const auto has_damage = [](const auto& one) { return !one.second->damaged_pairs.empty(); };
+    const raft::Configuration& members = replica.raft().configuration();
+    return std::cmp_less_equal(std::ranges::count_if(all, has_damage),
+                               members.members.size() - members.quorum());
+  }
+
   // ---- faults
+
+  // Any number of replicas lose a value each.  If all lose the same, none may stop.
+  void damage_values(const std::string& name) {
+    Replicas rest = replicas_of(name);
+    if (rest.empty()) return;
+    const test::MemoryData::Table keys =
+        rest.begin()->second->store().data().tables[kv::kTableUser];
+    if (keys.size() < rest.size()) return;
+    const bool is_same = world_.chance(25);
+    count(is_same ? Fault::kValueLostEverywhere : Fault::kValuesDamaged, name);
+    const Replicas victims =
+        take_some(&rest, is_same ? rest.size() : world_.between(1, rest.size()));
+    auto key = keys.begin();
+    for (const auto& one : victims)
+      one.second->damaged_pairs.emplace(kv::kTableUser, is_same ? key->first : key++->first);
+    for (uint64_t n = world_.between(1, 8); n > 0 && result_.good(); --n) {
+      read_damaged_values(name);
+      disturb();
+    }
+    for (int second = 0; is_same && second < 30 && result_.good(); ++second) {
+      heal();
+      read_damaged_values(name);
+      cluster_.run_for(kSecond);
+    }
+    for (const auto& one : is_same ? replicas_of(name) : Replicas())
+      one.second->damaged_pairs.clear();
+    repeat_until(
+        "the replicas mend each other",
+        [&] { return is_healthy() && read_damaged_values(name) == 0; },
+        [&] {
+          heal();
+          read_damaged_values(name);
+        });
+    write_for_a_while();
+    settle();
+    check_writes();
+  }
+
+  // Returns the number of replicas on which that fails.
+  size_t read_damaged_values(const std::string& name) {
+    Replicas replicas = replicas_of(name);
+    std::erase_if(replicas, [](const auto& one) { return one.second->damaged_pairs.empty(); });
+    for (const auto& one : replicas)
+      one.second->enter_later(0, [](node::Node& n) { n.on_failed_read(corrupt("a checksum")); });
+    return replicas.size();
+  }
 
   void strike(const std::string& name) {
     Replicas rest = replicas_of(name);

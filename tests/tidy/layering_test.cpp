@@ -17,8 +17,8 @@ namespace {
 
 using Names = std::vector<std::string_view>;
 
-const Names kLayers = {"base", "seal",       "raft",   "kv",      "migration", "wire",
-                       "node", "controller", "plugin", "runtime", "host"};
+const Names kLayers = {"base",     "seal", "raft",       "kv",     "migration", "wire",
+                       "data_dir", "node", "controller", "plugin", "runtime",   "host"};
 
 // Headers that code for virtual time must not see: threads, clocks, I/O, Boost.
 const Names kImpure = {"thread",    "mutex",     "shared_mutex", "condition_variable", "future",
@@ -50,6 +50,7 @@ const Rule kRules[] = {
     {"core/migration/", "", {"base", "kv", "migration"}, {}, kImpure},
     {"core/wire/", "", {"base", "raft", "kv", "migration", "wire"}, {}, kImpure},
     {"core/kv/", "", {"base", "kv"}, {kText}, kImpure},
+    {"core/data_dir/", "", {"base", "raft", "wire", "data_dir"}, {kText}, {}},
     {"core/node/", "", {"base", "raft", "kv", "wire", "node"}, {kText}, kImpure},
     {"core/controller/",
      "",
@@ -58,7 +59,8 @@ const Rule kRules[] = {
      kImpure},
     {"core/runtime/",
      "",
-     {"base", "seal", "raft", "kv", "migration", "wire", "node", "controller", "plugin", "runtime"},
+     {"base", "seal", "raft", "kv", "migration", "wire", "data_dir", "node", "controller", "plugin",
+      "runtime"},
      {"kvstore/abi/", "kvstore/sdk/fair_share.hpp", "kvstore/sdk/feature_level.hpp",
       "kvstore/sdk/site.hpp", kText},
      {}},
@@ -89,14 +91,15 @@ const Rule kRules[] = {
     // host for secret files.
     {"client/cli/",
      "",
-     {"base", "seal", "kv", "wire", "host"},
+     {"base", "seal", "kv", "wire", "data_dir", "host"},
      {"kvstore/client/", kText},
      {"boost/"}},
 };
 
 // The parts of core/runtime.  Each may include those before it.
-const Names kRuntimeOrder = {"basics", "data_dir", "audit",     "load",       "auth",   "peers",
-                             "engine", "replica",  "keyspaces", "conversion", "repair", "server"};
+const Names kRuntimeOrder = {"basics",     "disk",   "audit",   "load",    "auth",
+                             "peers",      "engine", "stores",  "replica", "keyspaces",
+                             "conversion", "repair", "salvage", "server"};
 
 // Folders whose subfolders must not include each other in a cycle.
 const Names kAcyclicParents = {"core/controller/", "core/runtime/", "host/", "tools/"};
@@ -282,7 +285,7 @@ TEST_CASE("the order of the runtime detects violations") {
   CHECK(count("options.hpp", "runtime/disk/ballast.hpp") == 1);
   CHECK(count("options.hpp", "runtime/server.hpp") == 1);
   CHECK(count("keyspaces/a.cpp", "runtime/server.hpp") == 1);
-  CHECK(count("server.cpp", "runtime/keyspaces/replica_set.hpp") == 0);
+  CHECK(count("server.cpp", "runtime/keyspaces/replica_host.hpp") == 0);
   CHECK(count("unlisted/a.cpp", "runtime/options.hpp") == 1);
 }
 
@@ -313,6 +316,31 @@ TEST_CASE("subfolders do not include each other in a cycle") {
   for (const std::string_view parent : kAcyclicParents) {
     for (const std::string_view folder : folders_in_cycles(parent, tree()))
       FAIL_CHECK(parent << folder << " is part of a cycle of includes");
+  }
+}
+
+TEST_CASE("only layout.hpp spells the names in a data directory") {
+  // These are also the names of roles, fields or verbs.
+  const Names kOrdinaryWords = {"\"log\"",       "\"state\"",    "\"member\"",
+                                "\"keyspaces\"", "\"replicas\"", "\"journal\""};
+  const auto layout = std::ranges::find(tree(), "core/data_dir/layout.hpp", &SourceFile::path);
+  REQUIRE(layout != tree().end());
+  std::vector<std::string> literals;
+  for (const std::string_view line : lines_of(layout->text)) {
+    const size_t open = line.find('"'), close = line.find("\";");
+    if (!starts_with(line, "inline constexpr") || close == std::string_view::npos) continue;
+    const std::string name(line.substr(open + 1, close - open - 1));
+    if (!matches('"' + name + '"', kOrdinaryWords)) literals.push_back('"' + name + '"');
+    literals.push_back("\"/" + name + '"');
+  }
+  CHECK(literals.size() > 50);
+  for (const SourceFile& file : tree()) {
+    if (!is_code(file.path) || &file == &*layout ||
+        !matches(file.path,
+                 {"core/data_dir/", "core/runtime/", "host/", "client/cli/", "tools/restore/"}))
+      continue;
+    for (const std::string& literal : literals)
+      CHECK_MESSAGE(file.text.find(literal) == std::string::npos, file.path << " has " << literal);
   }
 }
 

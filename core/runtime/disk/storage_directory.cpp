@@ -46,6 +46,7 @@ Result<std::optional<StorageMarker>> read_storage_marker(const std::string& dir)
   if (file.fd < 0) return io_error("cannot open", path);
   std::string text(kMarkerBytesMax, '\0');
   const ssize_t size = ::read(file.fd, text.data(), text.size());
+  if (size < 0 && errno == EIO) return corrupt(io_error("cannot read", path).message());
   if (size < 0) return io_error("cannot read", path);
   text.resize(static_cast<size_t>(size));
 

@@ -143,6 +143,14 @@ groups:
           summary: "{{ $labels.instance }} has found damaged data"
           action: "Check its disk. 'kvstore-client cluster-status' shows whether it is repaired."
           runbook: docs/reference/runbook.md#kvstoredamagefound
+      - alert: KvstoreDamageRemains
+        expr: kvstore_damaged > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "the damage on {{ $labels.instance }}{{ with $labels.keyspace }} (keyspace {{ . }}){{ end }} is not repaired"
+          action: "'kvstore-client cluster-status' says what the repair needs."
+          runbook: docs/reference/runbook.md#kvstoredamageremains
       - alert: KvstorePluginBug
         expr: kvstore_plugin_bugs_total > 0
         labels: {severity: warning}

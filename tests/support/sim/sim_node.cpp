@@ -7,6 +7,7 @@
 
 #include "kv/commands/command_codec.hpp"
 #include "kv/read/state_hash.hpp"
+#include "kv/records/renewal_table.hpp"
 #include "support/sim/sim_journal.hpp"
 #include "wire/snapshot_stream.hpp"
 
@@ -25,6 +26,14 @@ void complete(node::CommittedProposal* proposal, raft::LogId at, kv::CommandResu
 
 raft::LogId mark_of(const test::MemoryData& data) {
   return {{data.applied.term}, {data.applied.index}};
+}
+
+// The runs write every kind of record, so none can lack a row in the table of renewals.
+void check_system_records(const test::MemoryData& data) {
+  const auto records = data.tables.find(kv::kTableSystem);
+  if (records == data.tables.end()) return;
+  for (const auto& pair : records->second)
+    KVS_ASSERT(kv::find_system_record(pair.first) != nullptr || pair.first == "stray");
 }
 
 node::ReplicaProgress progress_of(const node::Node& node) {
@@ -59,6 +68,7 @@ void SimNode::wipe() {
     log_ = {};
   }
   durable_ = found_ = {};
+  damaged_pairs.clear();
   unsynced_.clear();
   holdings_.clear();
   truncated_.clear();
@@ -171,7 +181,8 @@ void SimNode::start(const node::TopologyPtr& topology) {
         std::make_unique<node::ReplicaLink>(id_, topology, host_->guests->transport(), executor);
     link_->prepare(&recovered);
   }
-  node::Ports ports{this, this, this, this, this, this, this};
+  repair_ = std::make_unique<SimRepair>(this, &damaged_pairs);
+  node::Ports ports{this, this, this, this, this, this, this, repair_.get()};
   node_ = std::make_unique<node::Node>(std::move(recovered), ports);
   link_ != nullptr ? link_->attach(node_.get()) : start_controller();
   if (probe != nullptr) probe->on_state(*this);
@@ -224,6 +235,7 @@ void SimNode::fence(const char* what) {
 
 void SimNode::crash(Crash how) {
   KVS_ASSERT(running() && !entered_);
+  check_system_records(*store_->share());
   if (guests != nullptr) guests->on_crash(fenced_ ? Crash::kPower : how);
   if (journal_ != nullptr) log_.crash();  // its queue was in memory
   if (how == Crash::kProcess && !fenced_) {
@@ -269,6 +281,7 @@ void SimNode::end_life() {
     held->finish(Code::kUnreachable, "the node stopped");
   node_.reset();
   link_.reset();
+  repair_.reset();
   machine_.reset();
   store_.reset();
   persist_scheduled_ = apply_scheduled_ = receiving_ = fenced_ = paused_ = false;
@@ -474,6 +487,7 @@ std::vector<kv::CommandResult> SimNode::apply_entries(std::span<const kv::LogEnt
 }
 
 void SimNode::hash_state(const kv::Checkpoint& part) {
+  if (part.mend_token != 0) return repair_->on_checkpoint(part.mend_token);
   Result<std::unique_ptr<kv::View>> view = store_->open_view();
   KVS_ASSERT(view.ok());
   Result<kv::StateHash> hash = kv::hash_state(
@@ -491,6 +505,7 @@ void SimNode::run_install(Install* install) {
     for (auto& [table, pairs] : store_->data().tables) install->data.tables[table].merge(pairs);
   }
   durable_ = std::move(install->data);
+  damaged_pairs.clear();
   unsynced_.clear();
   durable_.applied = {install->meta.last.term.value, install->meta.last.index.value,
                       install->meta.configuration.encode()};

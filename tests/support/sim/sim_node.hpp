@@ -17,6 +17,7 @@
 #include "support/memory_store.hpp"
 #include "support/raft/test_disk.hpp"
 #include "support/sim/network.hpp"
+#include "support/sim/sim_repair.hpp"
 #include "support/sim/world.hpp"
 
 namespace kvstore::sim {
@@ -110,6 +111,7 @@ class SimNode final : public Endpoint,
 
   SimConfig config;
   DiskFaults disk_faults;
+  test::PairNames damaged_pairs;  // until a mend or a snapshot replaces the state
 
   // An empty data directory with a new id.
   void wipe();
@@ -324,6 +326,7 @@ class SimNode final : public Endpoint,
   uint64_t streams_ = 0;
   std::unique_ptr<test::MemoryStore> store_;
   std::unique_ptr<kv::StateMachine> machine_;
+  std::unique_ptr<SimRepair> repair_;
   std::unique_ptr<node::ReplicaLink> link_;  // only in a replica
   std::unique_ptr<node::Node> node_;
   node::Controller* controller_ = nullptr;  // owned by the node

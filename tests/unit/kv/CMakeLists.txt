@@ -1,6 +1,6 @@
 kvs_test(kv_test LABEL unit
   SOURCES codec_test.cpp compare_test.cpp empty_ranges_test.cpp history_checks.cpp history_test.cpp model_test.cpp reader_test.cpp
-          requests_test.cpp state_hash_test.cpp
+          repair_test.cpp requests_test.cpp state_hash_test.cpp
           state_machine_test.cpp txn_test.cpp txn_flags_test.cpp txn_nested_test.cpp upload_test.cpp watch_test.cpp
           lease_test.cpp level_test.cpp versions_test.cpp
   LINK kvstore_kv)

@@ -24,7 +24,7 @@ uint64_t taken_by(const std::string& path) {
 
 TEST_CASE("the ballast takes half of the reserve while that leaves the reserve free") {
   test::TempDir dir;
-  const std::string file = dir.path() + "/" + Ballast::kFileName;
+  const std::string file = dir.path() + "/ballast";
   Ballast ballast(dir.path(), kReserve);
   ballast.on_free_space(kReserve + kReserve / 2);
   CHECK(taken_by(file) == 0);

@@ -66,9 +66,9 @@ struct Fixture {
     }
   }
   void start(bool checked) {
-    node.options.checked = checked;
+    node.options.replica.checked = checked;
     node.options.cluster.bootstrap = true;
-    node.options.limits.request_timeout_ms = kTimeoutMs;
+    node.options.replica.limits.request_timeout_ms = kTimeoutMs;
     REQUIRE(node.start().ok());
     // Nesting needs the newest feature level.
     const auto empty = sized<kvs_txn>();
@@ -281,8 +281,8 @@ TEST_CASE_FIXTURE(Fixture, "each unknown flag of a watch or a scan is refused") 
 }
 
 TEST_CASE_FIXTURE(Fixture, "the longest keys and bounds fit the state interface") {
-  node.options.limits.key_bytes_max = kv::kKeyBytesMax;
-  node.options.limits.txn_bytes_max = 16 << 20;
+  node.options.replica.limits.key_bytes_max = kv::kKeyBytesMax;
+  node.options.replica.limits.txn_bytes_max = 16 << 20;
   start();
   const std::string key(kv::kKeyBytesMax, '\0'), value(kv::kPartBytes, 'v');
   const std::string bound = key + '\0', too_long(KVS_STATE_KEY_BYTES_MAX + 1, '\0');

@@ -84,8 +84,8 @@ TEST_CASE_FIXTURE(Fixture, "calls with KVS_CALL_MORE begin at calls_end()") {
 }
 
 TEST_CASE_FIXTURE(Fixture, "malformed and oversized requests are rejected immediately") {
-  node.options.limits.key_bytes_max = 10;
-  node.options.limits.txn_ops_max = 2;
+  node.options.replica.limits.key_bytes_max = 10;
+  node.options.replica.limits.txn_ops_max = 2;
   start();
   CHECK(node.put("", "v").wait().status == KVS_E_INVALID);
   CHECK(node.put(std::string(11, 'k'), "v").wait().status == KVS_E_INVALID);
@@ -280,8 +280,8 @@ TEST_CASE_FIXTURE(Fixture, "uploads of unknown size end with a short chunk") {
 }
 
 TEST_CASE_FIXTURE(Fixture, "uploads respect the limits") {
-  node.options.limits.value_bytes_max = 3 * kMiB;
-  node.options.limits.uploads_max = 2;
+  node.options.replica.limits.value_bytes_max = 3 * kMiB;
+  node.options.replica.limits.uploads_max = 2;
   start();
   kvs_upload* none = nullptr;
   CHECK(node.open_upload(3 * kMiB + 1, &none) == KVS_E_INVALID);
@@ -365,9 +365,9 @@ TEST_CASE_FIXTURE(Fixture,
 }
 
 TEST_CASE_FIXTURE(Fixture, "full queues answer BUSY and nothing was done") {
-  node.options.limits.proposals_max = 0;
-  node.options.limits.reads_max = 0;
-  node.options.limits.readers_max = 0;
+  node.options.replica.limits.proposals_max = 0;
+  node.options.replica.limits.reads_max = 0;
+  node.options.replica.limits.readers_max = 0;
   start();
   CHECK(node.put("k", "v").wait().status == KVS_E_BUSY);
   CHECK(node.open(linearizable()).wait().status == KVS_E_BUSY);
@@ -383,7 +383,7 @@ TEST_CASE_FIXTURE(Fixture, "full queues answer BUSY and nothing was done") {
 }
 
 TEST_CASE_FIXTURE(Fixture, "idle readers release their views to others, and keep their revision") {
-  node.options.state.config_json = R"({"views_max": 2})";
+  node.options.replica.state.config_json = R"({"views_max": 2})";
   start();
   REQUIRE(node.put("k", "1", 20'000).wait().status == KVS_OK);
   std::vector<kvs_reader*> readers;
@@ -404,7 +404,7 @@ TEST_CASE_FIXTURE(Fixture, "idle readers release their views to others, and keep
 }
 
 TEST_CASE_FIXTURE(Fixture, "a reader waits for a view that is being used") {
-  node.options.state.config_json = R"({"views_max": 1})";
+  node.options.replica.state.config_json = R"({"views_max": 1})";
   start();
   REQUIRE(node.put("k", "v", 20'000).wait().status == KVS_OK);
   Pending first = node.open(linearizable()), second = node.open(linearizable());
@@ -427,7 +427,7 @@ TEST_CASE_FIXTURE(Fixture, "a reader waits for a view that is being used") {
 }
 
 TEST_CASE_FIXTURE(Fixture, "a reader without a view says so, and names no revision") {
-  node.options.state.config_json = R"({"views_max": 1})";
+  node.options.replica.state.config_json = R"({"views_max": 1})";
   start();
   REQUIRE(node.put("k", "v", 20'000).wait().status == KVS_OK);
   Pending pending = node.open(linearizable());
@@ -442,8 +442,8 @@ TEST_CASE_FIXTURE(Fixture, "a reader without a view says so, and names no revisi
 }
 
 TEST_CASE_FIXTURE(Fixture, "the longest idle upload is evicted for a new one") {
-  node.options.limits.uploads_max = 2;
-  node.options.limits.slow_upload_ms = 0;
+  node.options.replica.limits.uploads_max = 2;
+  node.options.replica.limits.slow_upload_ms = 0;
   start();
   const std::string chunk(kMiB, 'c');
   kvs_upload* slow = upload(2 * kMiB);
@@ -467,7 +467,7 @@ TEST_CASE_FIXTURE(Fixture, "the longest idle upload is evicted for a new one") {
 }
 
 TEST_CASE_FIXTURE(Fixture, "one client cannot take every upload slot") {
-  node.options.limits.uploads_max = 4;
+  node.options.replica.limits.uploads_max = 4;
   start();
   const auto open = [&](const std::string& address, kvs_upload** out) {
     kvs_call call{};
@@ -494,7 +494,7 @@ TEST_CASE_FIXTURE(Fixture, "one client cannot take every upload slot") {
 }
 
 TEST_CASE_FIXTURE(Fixture, "a reader that is kept too long is ended") {
-  node.options.limits.reader_age_ms_max = 20;
+  node.options.replica.limits.reader_age_ms_max = 20;
   start();
   REQUIRE(node.put("k", "v", 20'000).wait().status == KVS_OK);
   Pending pending = node.open(linearizable());
@@ -514,7 +514,7 @@ TEST_CASE_FIXTURE(Fixture, "a reader that is kept too long is ended") {
 }
 
 TEST_CASE_FIXTURE(Fixture, "readers are counted until they are closed") {
-  node.options.limits.readers_max = 1;
+  node.options.replica.limits.readers_max = 1;
   start();
   REQUIRE(node.put("k", "v", 20'000).wait().status == KVS_OK);
   Pending first = node.open(linearizable());

@@ -39,7 +39,7 @@ struct Fixture {
   // Starts the node and waits for the feature level that allows nesting.
   void start(uint64_t txn_ops_max) {
     node.options.cluster.bootstrap = true;
-    node.options.limits.txn_ops_max = txn_ops_max;
+    node.options.replica.limits.txn_ops_max = txn_ops_max;
     REQUIRE(node.start().ok());
     REQUIRE(eventually([this] { return run_nested(txn_of({})).status == KVS_OK; }));
   }
@@ -91,7 +91,7 @@ TEST_CASE_FIXTURE(Fixture, "a nested put takes an upload, and a later put keeps 
 
 TEST_CASE_FIXTURE(Fixture, "reversed ranges and those after the longest key select nothing") {
   start(128);
-  const std::string longest(node.options.limits.key_bytes_max, 'k');
+  const std::string longest(node.options.replica.limits.key_bytes_max, 'k');
   const std::string after = longest + '\0';
   CHECK(run(op_of(KVS_OP_PUT, longest)).status == KVS_OK);
   CHECK(run(op_of(KVS_OP_PUT, after)).status == KVS_E_INVALID);

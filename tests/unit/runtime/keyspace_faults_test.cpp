@@ -38,7 +38,7 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "a node that has lost all traces of its repli
   verb("keyspace.create", {{"name", "events"}});
   at(0).stop();
   fs::remove_all(replicas_of(0));
-  fs::remove(at(0).options.data_dir + "/keyspaces");
+  fs::remove(at(0).options.replica.data_dir + "/keyspaces");
   const Status started = at(0).start();
   CHECK(started.code() == Code::kCorrupt);
   CHECK(started.message().find("keyspaces is missing") != std::string::npos);
@@ -103,7 +103,7 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "a node is not removed while it is given a re
 }
 
 TEST_CASE_FIXTURE(KeyspaceCluster, "a password is hashed while its keyspace is deleted") {
-  add_stopped().options.auth.hash_cost = 8;
+  add_stopped().options.replica.auth.hash_cost = 8;
   start(at(0));
   verb("keyspace.create", {{"name", "events"}});
   const kvs_engine* engine = at(0).engine();
@@ -159,7 +159,7 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "a read completes while its keyspace is delet
 TEST_CASE_FIXTURE(KeyspaceCluster, "a deleted replica that is in use counts as an instance") {
   static const kvs_log_api* plain;
   static std::atomic<unsigned> open_logs;
-  plain = static_cast<const kvs_log_api*>(add_stopped().options.log.table);
+  plain = static_cast<const kvs_log_api*>(add_stopped().options.replica.log.table);
   static kvs_log_api counting = *plain;
   counting.open = [](const kvs_host* host, const kvs_storage_options* options, kvs_log** out,
                      kvs_error* err) noexcept {
@@ -170,7 +170,7 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "a deleted replica that is in use counts as a
     plain->close(log);
     --open_logs;
   };
-  at(0).options.log.table = &counting;
+  at(0).options.replica.log.table = &counting;
   start(at(0));
   for (unsigned i = 1; i < KVS_STORAGE_INSTANCES_MAX; ++i)
     verb("keyspace.create", {{"name", "k" + std::to_string(i)}});

@@ -22,8 +22,8 @@ class KeyspaceCluster {
   TestServer& add_stopped() {
     TestServer& node = nodes_.emplace_back(std::string(1, static_cast<char>('a' + nodes_.size())));
     node.options.cluster.bootstrap = nodes_.size() == 1;
-    node.options.tick_ms = node::runtime::ProcessOptions().tick_ms;
-    node.options.auth.hash_cost = 1;
+    node.options.replica.tick_ms = node::runtime::ProcessOptions().replica.tick_ms;
+    node.options.replica.auth.hash_cost = 1;
     return node;
   }
   void start(TestServer& node, const nlohmann::json& arguments = nlohmann::json::object()) {
@@ -73,7 +73,9 @@ class KeyspaceCluster {
     });
   }
 
-  std::filesystem::path replicas_of(size_t i) { return at(i).options.data_dir + "/replicas"; }
+  std::filesystem::path replicas_of(size_t i) {
+    return at(i).options.replica.data_dir + "/replicas";
+  }
   std::set<std::string> folders_of(size_t i) {
     std::set<std::string> names;
     std::error_code ignored;

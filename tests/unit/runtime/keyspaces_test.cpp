@@ -39,7 +39,7 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "a cluster without keyspaces has no files for
   CHECK(verb("keyspace.list")["keyspaces"].size() == 1);  // `default`
   CHECK(verb("keyspace.rebalance")["moves"].empty());
   CHECK_FALSE(fs::exists(replicas_of(0)));
-  CHECK_FALSE(fs::exists(at(0).options.data_dir + "/keyspaces"));
+  CHECK_FALSE(fs::exists(at(0).options.replica.data_dir + "/keyspaces"));
 }
 
 TEST_CASE_FIXTURE(KeyspaceCluster, "each keyspace has its own keys, revisions and cluster id") {
@@ -69,8 +69,9 @@ void restore(KeyspaceCluster* from, const std::string& keyspace, KeyspaceCluster
   const TestServer::Blob blob = from->in(keyspace).snapshot();
   REQUIRE_MESSAGE(blob.status == KVS_E_END, blob.message);
   TestServer& node = to->add_stopped();
-  fs::create_directories(node.options.data_dir);
-  std::ofstream(fs::path(node.options.data_dir) / layout::kRestoreSnapshot, std::ios::binary)
+  fs::create_directories(node.options.replica.data_dir);
+  std::ofstream(fs::path(node.options.replica.data_dir) / layout::kRestoreSnapshot,
+                std::ios::binary)
       << blob.bytes;
   const Status started = node.start();
   REQUIRE_MESSAGE(started.ok(), started.message());
@@ -231,7 +232,8 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "a keyspace starts and serves while default h
 
 TEST_CASE_FIXTURE(KeyspaceCluster, "a drained node hands its replicas over and can be removed") {
   for (size_t i = 0; i < 4; ++i) {
-    add_stopped().options.node.trailing_entries = 0;  // so that the new replica needs a snapshot
+    add_stopped().options.replica.node.trailing_entries =
+        0;  // so that the new replica needs a snapshot
     start(at(i));
   }
   verb("keyspace.create", {{"name", "events"}, {"nodes", {"b", "a", "c"}}});
@@ -317,7 +319,7 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "a start that a keyspace refuses changes no f
   grow_to(1);
   verb("keyspace.create", {{"name", "events"}});
   at(0).stop();
-  const std::string dir = at(0).options.data_dir;
+  const std::string dir = at(0).options.replica.data_dir;
   std::string problem;
   SUBCASE("without the record") {
     fs::remove(dir + "/keyspaces");
@@ -332,7 +334,7 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "a start that a keyspace refuses changes no f
     problem = "keyspace 'events': log";
   }
   SUBCASE("in an older version") {
-    at(0).options.node.feature_level_max = kv::kKeyspacesLevel - 1;
+    at(0).options.replica.node.feature_level_max = kv::kKeyspacesLevel - 1;
     problem = "newer version";
   }
   const auto before = files_below(dir);
@@ -408,7 +410,7 @@ TEST_CASE("the audit log names every keyspace except default") {
   REQUIRE(log.start().ok());
   {
     KeyspaceCluster cluster;
-    cluster.add_stopped().options.audit = &log;
+    cluster.add_stopped().options.replica.audit = &log;
     cluster.start(cluster.in("default"));
     cluster.verb("keyspace.create", {{"name", "events"}});
     cluster.put("events", 0, "k", "v");

@@ -89,11 +89,11 @@ TEST_CASE("a new cluster continues where the file ends, and others join it") {
   const std::string file = saved_state();
   TestServer a("a");
   a.options.cluster.bootstrap = true;
-  place(a.options.data_dir, file);
-  plan_revision(a.options.data_dir, file, 5);
+  place(a.options.replica.data_dir, file);
+  plan_revision(a.options.replica.data_dir, file, 5);
   Status started = a.start();
   REQUIRE_MESSAGE(started.ok(), started.to_string());
-  CHECK_FALSE(is_placed(a.options.data_dir));
+  CHECK_FALSE(is_placed(a.options.replica.data_dir));
   CHECK(a.get("k") == "3");
   const nlohmann::json status = status_of(a);
   CHECK(status["revision"] == 5);
@@ -137,7 +137,7 @@ TEST_CASE("the snapshot of a store that was never written is restored with the g
   }
   TestServer a("a");
   a.options.cluster.bootstrap = true;
-  place(a.options.data_dir, file);
+  place(a.options.replica.data_dir, file);
   REQUIRE(a.start().ok());
   CHECK(a.put("k", "1", 20'000).wait().revision == wire::kRevisionGap + 1);
 }
@@ -146,7 +146,7 @@ TEST_CASE("a new cluster begins above every revision that the old one may have u
   const std::string file = saved_state();
   TestServer a("a");
   a.options.cluster.bootstrap = true;
-  const std::string& dir = a.options.data_dir;
+  const std::string& dir = a.options.replica.data_dir;
   place(dir, file);
   plan_revision(dir, saved_state(), 100);  // a plan for a different file
   CHECK(a.start().message().find("does not belong to") != std::string::npos);
@@ -170,7 +170,7 @@ TEST_CASE("a new cluster begins above every revision that the old one may have u
 TEST_CASE("an invalid restore is rejected and changes nothing") {
   const std::string file = saved_state();
   TestServer node("n");
-  const std::string& dir = node.options.data_dir;
+  const std::string& dir = node.options.replica.data_dir;
   const auto refused = [&](const std::string& part) {
     const Status s = node.start();
     node.stop();
@@ -204,11 +204,11 @@ TEST_CASE("a directory that belongs to a cluster cannot be restored into") {
   node.options.cluster.bootstrap = true;
   REQUIRE(node.start().ok());
   node.stop();
-  place(node.options.data_dir, file);
+  place(node.options.replica.data_dir, file);
   Status s = node.start();
   CHECK(s.code() == Code::kInvalid);
   CHECK(s.message().find("already belongs to a cluster") != std::string::npos);
-  CHECK(is_placed(node.options.data_dir));
+  CHECK(is_placed(node.options.replica.data_dir));
 }
 
 // Runs each prefix of the steps in restore_file.hpp, then a full start with a different id.

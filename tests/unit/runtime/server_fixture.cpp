@@ -115,16 +115,17 @@ Answer Pending::wait() {
 TestServer::TestServer(const std::string& name) {
   options.name = name;
   options.version = "test";
-  options.data_dir = dir_.path() + "/data";
+  options.replica.data_dir = dir_.path() + "/data";
   options.bind_address = name + ":0";
-  options.node.cluster_name = "test";
-  options.log = {plugins().log, runtime_host(), "kvstore.storage-memory", "0", "", "{}"};
-  options.state = {plugins().state, runtime_host(), "kvstore.storage-memory", "0", "", "{}"};
+  options.replica.node.cluster_name = "test";
+  options.replica.log = {plugins().log, runtime_host(), "kvstore.storage-memory", "0", "", "{}"};
+  options.replica.state = {
+      plugins().state, runtime_host(), "kvstore.storage-memory", "0", "", "{}"};
   options.transport = {
       plugins().transport, runtime_host(), "kvstore.transport-loopback", "0", "", "{}"};
-  options.checked = true;
-  options.tick_ms = 5;
-  options.metrics_text = [] { return std::string("figures"); };
+  options.replica.checked = true;
+  options.replica.tick_ms = 5;
+  options.replica.metrics_text = [] { return std::string("figures"); };
   node::runtime::ApiUse api;
   api.plugin = {FakeApi::table(), runtime_host(), "kvstore.api-fake", "0", "", "{}"};
   api.name = "fake";

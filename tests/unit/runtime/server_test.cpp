@@ -89,8 +89,8 @@ TEST_CASE_FIXTURE(Trio, "the states of all members are compared while writes con
 
 TEST_CASE_FIXTURE(Trio, "an empty joiner of an old cluster installs a snapshot") {
   for (TestServer* node : all) {
-    node->options.node.trailing_entries = 5;
-    node->options.node.sync_interval_ms = 20;
+    node->options.replica.node.trailing_entries = 5;
+    node->options.replica.node.sync_interval_ms = 20;
   }
   bootstrap();
   for (int i = 0; i < 100; ++i) {
@@ -133,10 +133,10 @@ TEST_CASE_FIXTURE(Trio, "a server that cannot start says why and leaves nothing 
   a.options.cluster.bootstrap = true;
   REQUIRE(a.start().ok());
   // Its directory is taken, and no second cluster is created beside it.
-  b.options.data_dir = a.options.data_dir;
+  b.options.replica.data_dir = a.options.replica.data_dir;
   CHECK(b.start().code() == Code::kBusy);
   b.stop();
-  b.options.data_dir += "-b";
+  b.options.replica.data_dir += "-b";
   b.options.cluster.bootstrap = true;
   b.options.cluster.peers = {a.server().raft_address()};
   REQUIRE(b.start().ok());
@@ -160,9 +160,9 @@ TEST_CASE_FIXTURE(Trio, "the error for a wildcard advertise address names that a
 }
 
 TEST_CASE_FIXTURE(Trio, "the advice for a lost store is to rebuild the node") {
-  kvs_log_api lost = *static_cast<const kvs_log_api*>(a.options.log.table);
+  kvs_log_api lost = *static_cast<const kvs_log_api*>(a.options.replica.log.table);
   lost.open = [](auto...) noexcept -> kvs_status { return KVS_E_NOT_FOUND; };
-  a.options.log.table = &lost;
+  a.options.replica.log.table = &lost;
   const std::string message = a.start().message();
   CHECK(message.find("rebuild the node") != std::string::npos);
   CHECK(message.find("restore") == std::string::npos);

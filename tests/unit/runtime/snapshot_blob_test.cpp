@@ -100,7 +100,7 @@ TEST_CASE_FIXTURE(Fixture, "a snapshot shows one moment while writes continue") 
 
 TEST_CASE_FIXTURE(Fixture,
                   "snapshots are counted until they are closed, and no other blob is offered") {
-  node.options.limits.blobs_max = 2;
+  node.options.replica.limits.blobs_max = 2;
   start();
   put("k", "v");
   kvs_blob* first = nullptr;
@@ -126,7 +126,7 @@ TEST_CASE_FIXTURE(Fixture,
 }
 
 TEST_CASE_FIXTURE(Fixture, "a stalled download ends but an active one does not") {
-  node.options.limits.blob_idle_ms_max = 2'000;
+  node.options.replica.limits.blob_idle_ms_max = 2'000;
   start();
   for (int i = 0; i < 20; ++i) put("k" + std::to_string(i), std::string(100, 'v'));
   kvs_blob* blob = nullptr;
@@ -145,8 +145,8 @@ TEST_CASE_FIXTURE(Fixture, "a stalled download ends but an active one does not")
 }
 
 TEST_CASE_FIXTURE(Fixture, "a slow download ends while the disk is nearly full") {
-  node.options.node.disk_reserve_bytes = uint64_t{1} << 60;
-  node.options.limits.blob_idle_ms_on_low_disk = 0;
+  node.options.replica.node.disk_reserve_bytes = uint64_t{1} << 60;
+  node.options.replica.limits.blob_idle_ms_on_low_disk = 0;
   start();
   (void)node.get("k");  // there is no snapshot before the first entry is applied
   kvs_blob* blob = nullptr;
@@ -170,7 +170,7 @@ TEST_CASE_FIXTURE(Fixture, "a node without cluster state has no snapshot") {
 }
 
 TEST_CASE_FIXTURE(Fixture, "the snapshot verb syncs the state and compacts the log") {
-  node.options.node.sync_interval_ms = 3'600'000;
+  node.options.replica.node.sync_interval_ms = 3'600'000;
   start();
   for (int i = 0; i < 30; ++i) put("k", std::to_string(i));
   const Answer taken = node.control("admin.snapshot", "{}", 20'000).wait();

@@ -25,12 +25,13 @@ TEST_CASE("the newest checkpoint replaces one that waits to be hashed") {
   ApplyThread::Callbacks callbacks;
   callbacks.applied = [&](const AppliedReport&) { applied.release(); };
   callbacks.advanced = [](uint64_t) {};
-  callbacks.hashed = [&](const kv::StateHash& hash) {
-    reported.push_unbounded(uint64_t{hash.index});
+  callbacks.hashed = [&](uint64_t index, const Result<kv::StateHash>& hash) {
+    reported.push_unbounded(hash ? index : 0);
     resume.acquire();
   };
-  ThreadPool pool;
-  ApplyThread thread(&store, machine.get(), &pool, callbacks);
+  Services services{ReplicaOptions()};
+  RepairTools repair("unused", nullptr, &store, machine.get(), &services, nullptr, [](auto) {});
+  ApplyThread thread(&store, machine.get(), &repair, &services.pool, callbacks);
   thread.start();
   const auto add = [&](uint64_t index) {
     const SharedBytes checkpoint(kv::encode_command(kv::Checkpoint{}));

@@ -172,7 +172,7 @@ TEST_CASE_FIXTURE(Fixture, "credit holds batches back") {
 }
 
 TEST_CASE_FIXTURE(Fixture, "invalid watches are rejected") {
-  node.options.limits.watches_max = 1;
+  node.options.replica.limits.watches_max = 1;
   start();
   Watching first(&node), second(&node);
   std::string message;
@@ -192,7 +192,7 @@ TEST_CASE_FIXTURE(Fixture, "invalid watches are rejected") {
 }
 
 TEST_CASE_FIXTURE(Fixture, "a stalled watch ends and reports where to resume") {
-  node.options.limits.watch_lag_bytes_max = 1000;
+  node.options.replica.limits.watch_lag_bytes_max = 1000;
   start();
   Watching slow(&node);
   REQUIRE(slow.open("k", 1, 1) == KVS_OK);
@@ -303,8 +303,8 @@ TEST_CASE_FIXTURE(Fixture, "watches open and close under a stream of changes") {
 TEST_CASE("a watch on an empty joiner continues through the snapshot that it installs") {
   TestServer a{"a"}, b{"b"};
   for (TestServer* node : {&a, &b}) {
-    node->options.node.trailing_entries = 5;
-    node->options.node.sync_interval_ms = 20;
+    node->options.replica.node.trailing_entries = 5;
+    node->options.replica.node.sync_interval_ms = 20;
   }
   a.options.cluster.bootstrap = true;
   REQUIRE(a.start().ok());

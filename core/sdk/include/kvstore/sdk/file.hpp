@@ -56,6 +56,12 @@ inline Error system_error(const std::string& action, const std::string& path, in
                "cannot " + action + " " + path + ": " + std::strerror(sys_errno), sys_errno);
 }
 
+// The error of a failed read: CORRUPT if the data is lost.
+inline Error read_error(const std::string& path, int sys_errno) {
+  const Error error = system_error("read", path, sys_errno);
+  return is_data_loss(sys_errno) ? Error(KVS_E_CORRUPT, error.what(), sys_errno) : error;
+}
+
 // Throws CORRUPT if the file certainly does not exist.
 inline void require_file(const std::string& path) {
   if (::access(path.c_str(), F_OK) != 0 && (errno == ENOENT || errno == ENOTDIR))
@@ -244,7 +250,7 @@ inline std::optional<std::string> read_file(const std::string& path, size_t byte
   for (;;) {
     const ssize_t n = ::read(fd.get(), buffer, sizeof buffer);
     if (n < 0 && errno == EINTR) continue;
-    if (n < 0) throw system_error("read", path, errno);
+    if (n < 0) throw read_error(path, errno);
     if (n == 0) return content;
     content.append(buffer, static_cast<size_t>(n));
     if (content.size() > bytes_max) throw Error(KVS_E_CORRUPT, path + " is larger than expected");
