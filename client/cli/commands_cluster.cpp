@@ -35,9 +35,10 @@ void print_members(const client::ClusterStatus& status, Io& io) {
   if (has_zones) titles.emplace_back("ZONE");
   Table table(std::move(titles));
   for (const client::Member& member : status.members) {
-    const Cell health = !member.reported ? Cell{"-"}
-                        : member.healthy ? Cell{"ok", Colour::kGood}
-                                         : Cell{"down", Colour::kBad};
+    const Cell health = !member.reported         ? Cell{"-"}
+                        : !member.healthy        ? Cell{"down", Colour::kBad}
+                        : member.problem.empty() ? Cell{"ok", Colour::kGood}
+                                                 : Cell{"degraded", Colour::kBad};
     const std::string role = member.is_leader ? "leader" : escape(member.role);
     const bool has_state = !member.state.empty() && !member.is_leader;
     const bool has_log = member.reported && member.role != "host";

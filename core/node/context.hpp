@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -73,6 +74,7 @@ struct Integrity {
   std::string damage;             // confirmed, and what is done about it
   std::string lost_files;         // once it is set, the member accepts no writes
   bool is_mending = false;
+  std::map<std::string, std::string> of_others;  // on the leader: their worst(), by name
 
   // Returns the most urgent of the texts.
   const std::string& worst() const {

@@ -31,6 +31,7 @@ void Node::add_verbs() {
       {kHashAtVerb, call_part<&Node::hashes_, &HashComparer::hash_at>},
       {kPartHashVerb, call_part<&Node::verification_, &Verification::part_hash>},
       {kPassResultVerb, call_part<&Node::verification_, &Verification::take_result>},
+      {kMendReportVerb, call_part<&Node::damage_, &DamageControl::take_report>},
       {kMendReadVerb, call_part<&Node::damage_, &DamageControl::read>},
       {kSessionsVerb, call_part<&Node::sessions_, &SessionSharing::receive>},
       {"lease.grant", call_part<&Node::leases_, &Leases::grant>},

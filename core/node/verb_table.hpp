@@ -41,6 +41,7 @@ inline constexpr Verb kRows[] = {
 {"admin.hash_at",       kGroup,   kPeer,   kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"verify.hash",         kGroup,   kPeer,   kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"verify.result",       kGroup,   kPeer,   kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
+{"mend.report",         kGroup,   kPeer,   kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"mend.read",           kGroup,   kPeer,   kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"alarm.raise",         kGroup,   kLeader, kMaintain, kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"alarm.clear",         kGroup,   kLeader, kMaintain, kChange,   kNormal, kCall, kAdmin,  kCommon},

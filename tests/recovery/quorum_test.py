@@ -180,6 +180,6 @@ def test_no_recovery_keeps_an_alarm():
         lost.kill()
         await_plan(survivor, lost)
         client(survivor, "cluster", "recover", "--lost", lost.name)
-        wait_for("the recovery", lambda: request(survivor, "POST", "/keyspaces/events/recover", {})[0] < 300)
+        wait_for("the recovery", lambda: request(survivor, "POST", "/cluster/recover-keyspace", {"name": "events"})[0] < 300)
         for name in "default", "events":
             wait_for("a put", lambda name=name: request(survivor, "PUT", f"/keyspaces/{name}/kv/k", "v")[0] < 300)

@@ -35,7 +35,7 @@ def take_leadership(node):
 
 
 def await_status(node, text):
-    wait_for(f"the status '{text}'", lambda: text in run_client(node, "cluster-status").stderr)
+    wait_for(f"the status '{text}'", lambda: text in str(run_client(node, "cluster-status")))
 
 
 @contextlib.contextmanager

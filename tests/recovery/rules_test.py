@@ -38,7 +38,8 @@ def check_readable(node, values=VALUES | SMALL, keyspace="default"):
 
 
 def problems(node):
-    return run_client(node, "cluster-status").stderr
+    done = run_client(node, "cluster-status")
+    return done.stderr + "".join(line for line in done.stdout.splitlines() if ": " in line)
 
 
 def break_the_start(node):
@@ -236,13 +237,14 @@ def test_a_repair_without_room_waits_and_says_so():
     with cluster:
         fill(other, VALUES | {f"bulk/{number}": os.urandom(MIB) for number in range(120)})
         ok(victim, "POST", "/admin/snapshot")
-        wait_for("a short log", lambda: victim.metric('kvstore_storage_bytes{part="log"}') < 70 * MIB)
+        wait_for("a short log", lambda: sum(path.stat().st_size for path in small_disk(victim).glob("log/*/*")) < 8 * MIB)
         filler = fill_small_disk(victim, json.loads((small_disk(victim) / "disk.json").read_text())["reserve_bytes"] // MIB + 100)
         own_dir, victim.data_dir = victim.data_dir, small_disk(victim)
         damage(victim, STATE, piece("a"))
         victim.data_dir = own_dir
         request(victim, "GET", "/kv/a")
         wait_for("the cause", lambda: "above the disk reserve" in problems(other))
+        assert "degraded" in client(other, "cluster-status")
         for _ in range(30):
             ok(other, "PUT", "/kv/later", "v")
             time.sleep(0.1)

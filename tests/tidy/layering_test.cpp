@@ -320,9 +320,9 @@ TEST_CASE("subfolders do not include each other in a cycle") {
 }
 
 TEST_CASE("only layout.hpp spells the names in a data directory") {
-  // These are also the names of roles, fields or verbs.
-  const Names kOrdinaryWords = {"\"log\"",       "\"state\"",    "\"member\"",
-                                "\"keyspaces\"", "\"replicas\"", "\"journal\""};
+  // These are also the names of roles, settings, commands or columns.
+  const Names kOrdinaryWords = {"log",     "state",     "member", "keyspaces", "replicas",
+                                "journal", "set-aside", "ENGINE", "VERIFIED"};
   const auto layout = std::ranges::find(tree(), "core/data_dir/layout.hpp", &SourceFile::path);
   REQUIRE(layout != tree().end());
   std::vector<std::string> literals;
@@ -330,8 +330,9 @@ TEST_CASE("only layout.hpp spells the names in a data directory") {
     const size_t open = line.find('"'), close = line.find("\";");
     if (!starts_with(line, "inline constexpr") || close == std::string_view::npos) continue;
     const std::string name(line.substr(open + 1, close - open - 1));
-    if (!matches('"' + name + '"', kOrdinaryWords)) literals.push_back('"' + name + '"');
-    literals.push_back("\"/" + name + '"');
+    if (!matches(name, kOrdinaryWords)) literals.push_back('"' + name + '"');
+    literals.push_back("+ \"/" + name + '"');
+    literals.push_back("/ \"" + name + '"');
   }
   CHECK(literals.size() > 50);
   for (const SourceFile& file : tree()) {

@@ -21,6 +21,7 @@ constexpr uint64_t kFirstPauseMs = 500;
 constexpr uint64_t kPauseMsMax = 3'600'000;
 constexpr uint64_t kHealthTimeoutMs = 1'000;
 constexpr uint64_t kMendStepTimeoutMs = 10'000;
+constexpr uint64_t kReportIntervalMs = 1'000;
 // After this many, a healthy majority replaces the member instead.
 constexpr uint32_t kAttemptsMax = 3;
 // Whatever has removed the files may be about to remove those of the other members too.
@@ -109,6 +110,7 @@ void DamageControl::on_state_replaced() {
 void DamageControl::tick(uint64_t now_ms) {
   RepairPort* const port = ctx_.ports().repair;
   const Integrity& integrity = ctx_.integrity();
+  tell_leader(now_ms);
   if (port == nullptr) return;
   if (saved_damage_ != integrity.damage || saved_problem_ != integrity.problem)
     port->save(saved_damage_ = integrity.damage, saved_problem_ = integrity.problem);
@@ -136,6 +138,32 @@ void DamageControl::report(const std::string& outlook) {
   ctx_.integrity().damage = damage + "); " + outlook;
   if (std::exchange(outlook_, outlook) != outlook)
     KVS_LOG(kError, "repair", "{}", ctx_.integrity().damage);
+}
+
+void DamageControl::tell_leader(uint64_t now_ms) {
+  std::erase_if(ctx_.integrity().of_others, [&](const auto& one) {
+    return one.second.empty() || now_ms > heard_ms_[one.first] + 3 * kReportIntervalMs;
+  });
+  const std::string& problem = ctx_.integrity().worst();
+  const bool is_due =
+      problem != told_ || (!told_.empty() && now_ms >= told_ms_ + kReportIntervalMs);
+  if (!is_due || ctx_.leads() || !ctx_.raft().leader()) return;
+  told_ = problem;
+  told_ms_ = now_ms;
+  const nlohmann::json report{{"node_id", ctx_.identity().name}, {"problem", problem}};
+  forwarder_.ask_member(ctx_.raft().leader(),
+                        own_request(Addressee::kMember, kMendReportVerb, text_of(report),
+                                    now_ms + kHealthTimeoutMs, [](ControlOutcome&&) {}));
+}
+
+void DamageControl::take_report(ControlPtr control) {
+  Arguments report(control->json);
+  const std::string name = report.text("node_id").value_or("");
+  if (ctx_.membership().find_name(name) != nullptr) {
+    ctx_.integrity().of_others[name] = report.text("problem").value_or("");
+    heard_ms_[name] = ctx_.now_ms();
+  }
+  control->finish(Code::kOk, {}, "{}");
 }
 
 void DamageControl::ask_others() {

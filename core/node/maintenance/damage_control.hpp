@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -21,6 +22,8 @@ namespace kvstore::node {
 // Asks a member for pairs from the view that it keeps for a mend.  Without a table, it only extends
 // the life of that view.
 inline constexpr const char* kMendReadVerb = "mend.read";
+// Tells the leader, again and again, what is wrong with a member, so that the status shows it.
+inline constexpr const char* kMendReportVerb = "mend.report";
 
 class DamageControl {
  public:
@@ -42,8 +45,9 @@ class DamageControl {
   void on_mended(const Status& outcome);
   void on_lost_files(const std::string& problem);
   void on_state_replaced();
-  // The verb kMendReadVerb.
+  // The two verbs.
   void read(ControlPtr control);
+  void take_report(ControlPtr control);
 
  private:
   // What the other members report about their health.
@@ -61,6 +65,7 @@ class DamageControl {
   void fetch(raft::NodeId member, uint32_t table, const std::string& lower, RunCompletion done);
   void report(const std::string& outlook);
   void pause();
+  void tell_leader(uint64_t now_ms);
 
   Context& ctx_;
   Router& router_;
@@ -81,6 +86,9 @@ class DamageControl {
   uint64_t mend_deadline_ms_ = 0;  // for its checkpoint
   std::vector<raft::NodeId> mend_sources_;
   std::string saved_damage_, saved_problem_;
+  std::string told_;  // to the leader
+  uint64_t told_ms_ = 0;
+  std::map<std::string, uint64_t> heard_ms_;  // for each of Integrity::of_others
 };
 
 }  // namespace kvstore::node

@@ -281,7 +281,14 @@ ordered_json StatusReport::members_json() const {
   }
   const auto add_problem = [this](ordered_json* entry) {
     if (!ctx_.leads()) return;
-    const Obstacle obstacle = obstacle_of(ctx_, peers_, entry->value("node_id", ""));
+    const std::string name = entry->value("node_id", "");
+    const Integrity& integrity = ctx_.integrity();
+    const auto other = integrity.of_others.find(name);
+    const std::string damage = name == ctx_.identity().name         ? integrity.worst()
+                               : other != integrity.of_others.end() ? other->second
+                                                                    : "";
+    if (!damage.empty()) (*entry)["problem"] = damage;
+    const Obstacle obstacle = obstacle_of(ctx_, peers_, name);
     if (obstacle) (*entry)["problem"] = obstacle.reason;
   };
   ordered_json members = ordered_json::array();

@@ -83,7 +83,7 @@ TEST_CASE_FIXTURE(Fixture, "a good plugin is loaded once, listed and unloaded") 
   CHECK(info.interfaces[0].id == KVS_LOG_ID);
   CHECK(info.interfaces[0].minor == 7);
   CHECK(contains(info.to_string(),
-                 "good id=test.plugin version=1.2.3 build=\"some compiler\" abi=1.8 "
+                 "good id=test.plugin version=1.2.3 build=\"some compiler\" abi=1.9 "
                  "interfaces=kvstore.log/1.7 path="));
   loader.unload_all();
   CHECK(loader.loaded().empty());
@@ -149,11 +149,11 @@ TEST_CASE_FIXTURE(Fixture, "errors in the manifest") {
   check_message(load_log("small_manifest"), Code::kIncompatible, "small_manifest.so",
                 "has 16 bytes", "rebuild it with this host's headers");
   check_message(load_log("major"), Code::kIncompatible, "major.so",
-                "built for ABI 9.8, this host has 1.8", "rebuild");
+                "built for ABI 9.9, this host has 1.9", "rebuild");
   check_message(load_log("minor"), Code::kIncompatible, "minor.so",
-                "built for ABI 0.99, this host has 1.8", "rebuild");
+                "built for ABI 0.99, this host has 1.9", "rebuild");
   check_message(load_log("old_minor"), Code::kIncompatible, "old_minor.so",
-                "built for ABI 0.3, this host has 1.8", "rebuild it with this host's headers");
+                "built for ABI 0.3, this host has 1.9", "rebuild it with this host's headers");
   check_message(load_log("pointers"), Code::kIncompatible, "pointers.so", "32-bit pointers",
                 "rebuild it for this machine");
   check_message(load_log("endian"), Code::kIncompatible, "endian.so", "big-endian",
@@ -174,7 +174,7 @@ TEST_CASE_FIXTURE(Fixture, "interfaces and tables") {
   check_message(loader.state("good", "{}", "").status(), Code::kUnsupported, "good.so",
                 "does not offer kvstore.state/1", "choose another plugin");
   check_message(load_log("min_minor"), Code::kIncompatible, "min_minor.so",
-                "needs kvstore.log/1 minor 7, this host has 2", "upgrade the host");
+                "needs kvstore.log/1 minor 7, this host has 3", "upgrade the host");
   check_message(load_log("null_interface"), Code::kInvalid, "null_interface.so",
                 "get_interface returned NULL", "rebuild");
   check_message(load_log("small_table"), Code::kIncompatible, "small_table.so",

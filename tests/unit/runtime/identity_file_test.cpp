@@ -57,6 +57,9 @@ TEST_CASE_FIXTURE(Fixture, "the identity file is read back and replaced atomical
 TEST_CASE_FIXTURE(Fixture, "a damaged file is named and refused, never treated as missing") {
   REQUIRE(write_identity(dir.path(), sample()).ok());
   const std::string good = text();
+  put(good.substr(0, 20));
+  CHECK(read_identity(dir.path()).value().value().name == "n1");
+  std::filesystem::remove(path + ".spare");
   for (size_t n = 0; n + 2 < good.size(); n += 7) {
     put(good.substr(0, n));
     Status s = read_identity(dir.path()).status();

@@ -38,24 +38,21 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "a node that has lost all traces of its repli
   verb("keyspace.create", {{"name", "events"}});
   at(0).stop();
   fs::remove_all(replicas_of(0));
-  fs::remove(at(0).options.replica.data_dir + "/keyspaces");
+  for (const char* name : {"/keyspaces", "/keyspaces.spare"})
+    fs::remove(at(0).options.replica.data_dir + name);
   const Status started = at(0).start();
   CHECK(started.code() == Code::kCorrupt);
   CHECK(started.message().find("keyspaces is missing") != std::string::npos);
   CHECK(folders_of(0).empty());
 }
 
-TEST_CASE_FIXTURE(KeyspaceCluster, "the advice for a replica without its log works") {
+TEST_CASE_FIXTURE(KeyspaceCluster, "a replica without its log stops no other, and can be moved") {
   grow_to(3);
   verb("keyspace.create", {{"name", "events"}, {"nodes", {"a", "b", "c"}}});
   put("events", 0, "k", "v");
   at(2).stop();
   const fs::path folder = replicas_of(2) / "events.3";
   fs::remove_all(folder / "log");
-  const std::string advice = at(2).start().message();
-  CHECK_MESSAGE(advice.find("delete " + folder.string() + ",") != std::string::npos, advice);
-  at(2).stop();
-  fs::remove_all(folder);
   REQUIRE(at(2).start().ok());
   verb("keyspace.move", {{"name", "events"}, {"from", "c"}, {"to", "c"}});
   REQUIRE(reaches("events", "ok"));

@@ -321,6 +321,7 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "a start that a keyspace refuses changes no f
   at(0).stop();
   const std::string dir = at(0).options.replica.data_dir;
   std::string problem;
+  fs::remove(dir + "/keyspaces.spare");
   SUBCASE("without the record") {
     fs::remove(dir + "/keyspaces");
     problem = "keyspaces is missing";
@@ -328,10 +329,6 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "a start that a keyspace refuses changes no f
   SUBCASE("with a damaged record") {
     fs::resize_file(dir + "/keyspaces", 20);
     problem = "keyspaces: wrong checksum";
-  }
-  SUBCASE("without a store") {
-    fs::remove_all(dir + "/replicas/events.1/log");
-    problem = "keyspace 'events': log";
   }
   SUBCASE("in an older version") {
     at(0).options.replica.node.feature_level_max = kv::kKeyspacesLevel - 1;
@@ -396,9 +393,9 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "encrypted data cannot be moved to another ke
   fs::remove_all(replicas_of(0) / "two.2" / store);
   fs::rename(replicas_of(0) / "one.1" / store, replicas_of(0) / "two.2" / store);
   fs::remove_all(replicas_of(0) / "one.1");
-  const Status refused = at(0).start();
-  CHECK(refused.code() == Code::kCorrupt);
-  CHECK_MESSAGE(has(refused.message(), "fails authentication"), refused.message());
+  REQUIRE(at(0).start().ok());
+  CHECK(in("two").open(linearizable(), 500).wait().status != KVS_OK);
+  CHECK(has(verb("keyspace.list", {}).dump(), "fails authentication"));
 }
 
 TEST_CASE("the audit log names every keyspace except default") {

@@ -164,12 +164,12 @@ TEST_CASE("a latch repeats the first environment failure and nothing else") {
   CHECK(latch.write(nullptr, [] { throw Error(KVS_E_IO, "another"); }) == KVS_E_NO_SPACE);
 
   FailureLatch broken;
-  CHECK(broken.read(nullptr, [] { throw Error(KVS_E_CORRUPT, "bad page"); }) == KVS_E_CORRUPT);
+  CHECK(broken.write(nullptr, [] { throw Error(KVS_E_CORRUPT, "bad page"); }) == KVS_E_CORRUPT);
   CHECK(broken.read(nullptr, [] {}) == KVS_E_CORRUPT);
 }
 
-TEST_CASE("a read that lacked memory, descriptors or space does not stop the instance") {
-  for (const kvs_status scarce : {KVS_E_NO_MEMORY, KVS_E_NO_SPACE}) {
+TEST_CASE("a failed read does not stop the instance") {
+  for (const kvs_status scarce : {KVS_E_NO_MEMORY, KVS_E_NO_SPACE, KVS_E_IO, KVS_E_CORRUPT}) {
     FailureLatch latch;
     CHECK(latch.read(nullptr, [&] { throw Error(scarce, "too many open files"); }) == scarce);
     CHECK(latch.write(nullptr, [] {}) == KVS_OK);
@@ -177,8 +177,8 @@ TEST_CASE("a read that lacked memory, descriptors or space does not stop the ins
     CHECK(latch.write(nullptr, [] {}) == scarce);
   }
   FailureLatch latch;
-  CHECK(latch.read(nullptr, [] { throw Error(KVS_E_IO, "a bad block"); }) == KVS_E_IO);
-  CHECK(latch.write(nullptr, [] {}) == KVS_E_IO);
+  CHECK(latch.read(nullptr, [] { throw Error(KVS_E_INTERNAL, "a bug"); }) == KVS_E_INTERNAL);
+  CHECK(latch.write(nullptr, [] {}) == KVS_E_INTERNAL);
 }
 
 TEST_CASE("a pair sink always takes the first pair and keeps to its limits after") {

@@ -219,7 +219,7 @@ struct Member {
   bool healthy = false;
   uint64_t match_index = 0;
   uint64_t lag = 0;
-  std::string problem{};           // why it is not participating; empty if no problem is known
+  std::string problem{};           // why it is absent or damaged; empty if no problem is known
   std::vector<PluginUse> plugins;  // empty if unknown to the contacted node
   std::string zone{};              // empty if it has none, or if unknown to the contacted node
 };
