@@ -163,6 +163,9 @@ bool Controller::awaits_voter() const {
 
 void Controller::check_health(Report report) const {
   report("cluster", claim_.problem(), /*is_required=*/true);
+  // A stand-in has no cluster id, but a supervisor must not take its disk for empty.
+  if (!options_.repair_problem.empty() && !ctx_.identity().joined())
+    report("damage", options_.repair_problem, /*is_required=*/false);
   if (catalog_->replicas_on(ctx_.identity().id) != 0)
     report("keyspaces", replicas_.problem(), /*is_required=*/false);
 }

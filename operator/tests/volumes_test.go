@@ -37,6 +37,17 @@ func TestDamagedVolume(t *testing.T) {
 	load.verify()
 }
 
+func TestSelfRepair(t *testing.T) {
+	s := newSite(t)
+	s.create("")
+	load, claims, id := s.startLoad(), s.claims(), s.member("kv-1").ID
+	s.check(os.RemoveAll(s.volume("data-kv-1") + "/data/state"))
+	s.until("kv-1 has a new id", func() bool { now := s.member("kv-1"); return now.ID != id && now.Role == "voter" })
+	s.reports(api.Available, "Healthy")
+	s.equal(s.claims(), claims)
+	load.verify()
+}
+
 func TestLostHost(t *testing.T) {
 	s := newSite(t)
 	s.create("autoReplaceAfter: 1m")

@@ -140,6 +140,7 @@ def test_damage_at_the_start_waits_for_a_majority():
         for _ in range(2):
             victim.start()
             wait_for("the cause", lambda: b"until a majority" in victim.http("GET", "/health")[1])
+            assert b'"damage"' in victim.http("GET", "/health")[1]
             victim.kill()
         assert files_of(victim.data_dir / "log") == before
         victim.start()

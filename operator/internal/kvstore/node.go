@@ -75,13 +75,14 @@ type Node struct {
 	ClusterID   string // empty if it has no data
 	Synced      bool   // it has all writes that were committed before the call
 	Removed     bool
+	Damaged     bool   // its data does not open, and waits for a repair by the other members
 	Fenced      bool   // another cluster has replaced its own, so it is not ready
 	Status      Status // zero if it has no data
 	Certificate *x509.Certificate
 }
 
 // IsEmpty reports whether the node is known to have no data.
-func (n Node) IsEmpty() bool { return n.Responds && n.ClusterID == "" }
+func (n Node) IsEmpty() bool { return n.Responds && n.ClusterID == "" && !n.Damaged }
 
 const syncPath = "/readyz?sync=true&timeout=2s"
 
@@ -110,7 +111,8 @@ func (c *Client) Examine(ctx context.Context, name string) Node {
 		}
 	}
 	node.Problem = strings.Join(problems, "; ")
-	if node.IsEmpty() {
+	if node.ClusterID == "" {
+		_, node.Damaged = health.Checks["damage"]
 		return node
 	}
 	if _, node.Fenced = health.Checks["fenced"]; node.Fenced {

@@ -118,7 +118,7 @@ func (m *member) isDamaged() bool {
 			return true
 		}
 	}
-	return m.mark(damagedAnnotation) != "" && !m.node.Responds
+	return m.node.Damaged || m.mark(damagedAnnotation) != "" && !m.node.Responds
 }
 
 // problem is empty only for a current member.

@@ -221,6 +221,18 @@ func TestUnseenVolumesAreNotCalledEmpty(t *testing.T) {
 	}
 }
 
+func TestVolumesThatWaitForTheirRepairAreNotCalledEmpty(t *testing.T) {
+	w := newWorld(t, 3)
+	w.Leader = ""
+	for name := range w.Nodes {
+		w.Nodes[name] = kvstore.Node{Responds: true, Damaged: true, Problem: "damage"}
+	}
+	w.Status, w.Now = Next(&w.State).Status, w.Now.Add(time.Hour)
+	if need := Next(&w.State).Needs[0]; need.Reason != QuorumLost || strings.Contains(need.Message, "empty") {
+		t.Fatal(need)
+	}
+}
+
 func TestRefusedTemplateReachesNoStatefulSet(t *testing.T) {
 	w := newWorld(t, 3)
 	w.Spec.PodTemplate.PriorityClassName, w.Spec.Storage.Size = "hihg", new(resource.MustParse("20Gi"))
