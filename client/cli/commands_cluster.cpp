@@ -118,7 +118,8 @@ int run_cluster_status(const Options& options, client::Client& client, Io& io) {
   io.out << '\n';
   print_members(*status, io);
   if (!status->problem.empty()) {
-    io.err << escape(status->problem) << '\n';
+    if (std::ranges::count(status->members, status->problem, &client::Member::problem) == 0)
+      io.err << escape(status->problem) << '\n';
   } else if (status->source == "local" && status->role == "host") {
     io.err << "a host-only node does not know the leader: add a voter to --server\n";
   } else if (status->source == "local") {

@@ -32,8 +32,9 @@ Result<ResponseInfo> Client::save_snapshot(const ReadOptions& options, const Val
   auto response = impl_->run(call);
   if (!response) return response.error();
   if (tail.size() != kEndBytes || !tail.starts_with(kEndPrefix)) {
-    return Error{ErrorKind::kUnreachable, "connection_lost",
-                 response->info.server + ": the snapshot is truncated"};
+    return Error{
+        ErrorKind::kUnreachable, "connection_lost",
+        response->info.server + ": the snapshot is truncated; the server's log may say why"};
   }
   return response->info;
 }

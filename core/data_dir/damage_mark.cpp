@@ -156,7 +156,7 @@ Status not_repaired(const std::string& reason) {
 
 std::string rebuild_advice(const std::string& data_dir) {
   const Result<std::optional<IdentityFile>> node = read_identity(data_dir);
-  if (node && node->value_or(IdentityFile()).is_alone) {
+  if (node && node->value_or(IdentityFile()).is_alone == true) {
     return "no other node has its data: restore a backup, or save what is intact with "
            "'kvstore-server --salvage FILE', and restore that";
   }

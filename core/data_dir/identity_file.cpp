@@ -51,7 +51,7 @@ Result<IdentityFile> parse(const json& j) {
   out.feature_level = j.value("feature_level", uint32_t{0});
   out.removed = j.value("removed", false);
   out.has_hosted = j.value("has_hosted", false);
-  out.is_alone = j.value("is_alone", false);
+  if (j.contains("is_alone")) out.is_alone = j["is_alone"].get<bool>();
   out.damage_time_ms = j.value("damage_time_ms", uint64_t{0});
   out.former_id = {std::stoull(j.value("former_id", "0"), nullptr, 16)};
   out.lacks_stores = j.value("lacks_stores", false);
@@ -115,7 +115,7 @@ Status write_identity(const std::string& data_dir, const IdentityFile& identity)
   if (identity.feature_level != 0) j["feature_level"] = identity.feature_level;
   if (identity.removed) j["removed"] = true;
   if (identity.has_hosted) j["has_hosted"] = true;
-  if (identity.is_alone) j["is_alone"] = true;
+  if (identity.is_alone) j["is_alone"] = *identity.is_alone;
   if (identity.damage_time_ms != 0) j["damage_time_ms"] = identity.damage_time_ms;
   if (identity.former_id) j["former_id"] = fmt::format("{:016x}", identity.former_id.value);
   if (identity.lacks_stores) j["lacks_stores"] = true;

@@ -31,7 +31,8 @@ struct IdentityFile {
   bool removed = false;  // from the cluster; the log may lack that entry
   // The file `keyspaces` exists.  Without it, the node could create a lost replica again.
   bool has_hosted = false;
-  bool is_alone = false;  // no other node has a replica of `default`, so none could repair it
+  // No other node has a replica of `default`, so none could repair it.  Version 0.3 did not tell.
+  std::optional<bool> is_alone;
   // These three require kv::kRepairLevel.  See ../runtime/repair/README.md.
   uint64_t damage_time_ms = 0;  // the Unix time at which `default` was last replaced; 0: never
   raft::NodeId former_id;       // set while `default` is being repaired

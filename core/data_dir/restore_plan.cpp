@@ -1,6 +1,5 @@
 #include "data_dir/restore_plan.hpp"
 
-#include <filesystem>
 #include <utility>
 
 #include <nlohmann/json.hpp>
@@ -53,8 +52,7 @@ RestorePlan plan_of(const Json& document, uint64_t format) {
 
 Result<RestorePlan> RestorePlan::read(const std::string& folder) {
   const std::string path = layout::path(folder, layout::kRestorePlan);
-  // Reading another kind of file could block.
-  if (std::error_code ignored; !std::filesystem::is_regular_file(path, ignored))
+  if (layout::lacks(folder, layout::kRestorePlan))
     return Status(Code::kNotFound, path + " is missing");
   const Result<std::string> text = read_whole_file(path);
   if (!text) return text.status();

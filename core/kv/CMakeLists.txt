@@ -11,6 +11,6 @@ kvs_library(kvstore_kv
     mirror/base.cpp mirror/event_log.cpp mirror/feed.cpp mirror/feed_applier.cpp mirror/feed_reader.cpp mirror/queries.cpp
     mirror/lineage.cpp mirror/pairing.cpp mirror/roles.cpp mirror/rules_copy.cpp mirror/standby.cpp mirror/state.cpp mirror/steps.cpp
     read/reader.cpp read/state_hash.cpp read/versions.cpp
-    repair/damaged_reads.cpp repair/intact_copy.cpp repair/merged_copy.cpp
+    repair/damaged_reads.cpp repair/intact_copy.cpp repair/lost_keys.cpp repair/merged_copy.cpp
     watch/change_reader.cpp watch/history_reader.cpp watch/watch_hub.cpp watch/watch_index.cpp
   LINK kvstore_base kvstore_sdk)

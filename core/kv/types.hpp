@@ -295,6 +295,8 @@ struct Checkpoint {
   // Unless this is 0, nothing is hashed.  The nodes keep a view under this number instead, from
   // which a damaged one mends its state.  That requires kMendLevel.
   uint64_t mend_token = 0;
+  // Only with a token.  No node can read what the entry at this index needs, so it has no effect.
+  uint64_t void_index = 0;
   bool operator==(const Checkpoint&) const = default;
 };
 

@@ -37,6 +37,7 @@ struct AppliedReport : kv::Progress {
   kv::CatalogRecordPtr catalog = nullptr;                   // likewise
   std::shared_ptr<const kv::MirrorState> mirror = nullptr;  // null: a primary
   uint64_t base_bytes = 0;                                  // see StateMachine::base_bytes()
+  raft::Index skipped = {};                                 // see raft::Applied
 };
 
 // Rejected lease requests, by reason.
@@ -67,6 +68,8 @@ struct Counters {
   LeaseRefusals lease_refusals;  // lease.* requests
 };
 
+inline constexpr const char* kLostFiles = "its files were deleted, moved or unmounted: ";
+
 // What Verification and DamageControl know about this member.  Empty texts: nothing is wrong.
 struct Integrity {
   uint64_t verified_time_ms = 0;  // the Unix time of the last pass without a problem; 0: none
@@ -76,6 +79,14 @@ struct Integrity {
   bool is_mending = false;
   std::map<std::string, std::string> of_others;  // on the leader: their worst(), by name
 
+  // Only the leader knows these two of other members.
+  std::string problem_of(const std::string& name) const {
+    const auto found = of_others.find(name);
+    return found != of_others.end() ? found->second : "";
+  }
+  bool lacks_files(const std::string& name) const {
+    return problem_of(name).starts_with(kLostFiles);
+  }
   // Returns the most urgent of the texts.
   const std::string& worst() const {
     return !lost_files.empty() ? lost_files : !damage.empty() ? damage : problem;

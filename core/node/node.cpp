@@ -83,7 +83,7 @@ void Node::tick() {
 
   ctx_.supervisor().tick(now_ms);
   // Repeat on every tick: a transfer may fail, and this node may be elected again.
-  if (!ctx_.supervisor().check_serving().ok() || ctx_.draining() || integrity().is_mending)
+  if (!ctx_.supervisor().check_serving().ok() || ctx_.draining() || damage_.is_long_mend())
     transfer_.step_down();
 
   log_.maybe_sync_state(now_ms);
@@ -233,7 +233,7 @@ void Node::on_applied(const AppliedReport& report) {
   if (failed()) return;
   record_applied(report);
   log_.on_applied();
-  ctx_.step(raft::Applied{report.index});
+  ctx_.step(raft::Applied{report.index, report.skipped});
   reads_.on_applied();
   history_.on_applied();
   ctx_.supervisor().on_applied();
@@ -289,8 +289,8 @@ void Node::on_findings(const Findings& found) {
   if (!failed()) damage_.on_findings(found);
 }
 
-void Node::on_apply_blocked(const Status& why) {
-  if (!failed()) damage_.on_apply_blocked(why);
+void Node::on_apply_blocked(uint64_t index, const Status& why) {
+  if (!failed()) damage_.on_apply_blocked(index, why);
 }
 
 void Node::on_mended(const Status& outcome) {

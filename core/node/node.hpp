@@ -143,11 +143,13 @@ class Node {
   void on_failed_read(const Status& why);
   void on_findings(const Findings& found);
   // Damage keeps an entry from being applied.  The later ones are skipped, up to a mend.
-  void on_apply_blocked(const Status& why);
+  void on_apply_blocked(uint64_t index, const Status& why);
   // The state was replaced, or an attempt has failed.  on_applied() follows.
   void on_mended(const Status& outcome);
   // The state of a member without peers no longer follows from its log, because of damage.
-  void on_state_diverged() { log_.drop_applied(); }
+  void on_state_diverged() { damage_.on_state_diverged(); }
+  // The skipped entries are being applied.
+  void on_apply_resumed() { damage_.on_state_replaced(); }
   // Reports which file that receives writes has lost its name, or "" if they are back.
   void on_lost_files(const std::string& problem);
 

@@ -163,10 +163,16 @@ struct Findings {
   std::string obstacle = {};  // why a mend cannot succeed
 };
 
+struct RunRequest {
+  uint64_t index = 0;  // the last entry that the state must have applied
+  uint32_t table = 0;
+  std::string lower;
+};
 using RunCompletion = std::function<void(Result<kv::PairRun>)>;
 // Reads from the view that another member keeps for a mend.  The completion runs on the executor,
-// or never if the node stops.  BUSY until that member has the view.  [any-thread]
-using RunFetcher = std::function<void(uint32_t table, std::string lower, RunCompletion done)>;
+// or never if the node stops.  BUSY until that member has the view, and CONFLICT if that has
+// another index.  Only damage in the view is CORRUPT.  [any-thread]
+using RunFetcher = std::function<void(RunRequest request, RunCompletion done)>;
 
 // The work on the files for DamageControl.
 class RepairPort {
@@ -182,8 +188,7 @@ class RepairPort {
   // For any other token, that Checkpoint leaves a view, which lives while these two are called.
   // `done` runs on any thread, or never if the node stops.
   virtual void keep_view(uint64_t token) = 0;
-  virtual void read_run(uint64_t token, uint32_t table, const std::string& lower,
-                        RunCompletion done) = 0;
+  virtual void read_run(uint64_t token, const RunRequest& request, RunCompletion done) = 0;
   // Records these fields of Integrity in the background, for the next start.
   virtual void save(const std::string& damage, const std::string& problem) = 0;
 };

@@ -30,6 +30,12 @@ struct ProposalOutcome {
   Status status() const { return {code, message, result.reason}; }
 };
 
+// Returns true if the entry is committed, but damage has kept this node from applying it.
+inline bool has_met_damage(const ProposalOutcome& outcome) {
+  return outcome.at.index != raft::Index{} &&
+         (outcome.result.code == Code::kCorrupt || outcome.result.code == Code::kIndeterminate);
+}
+
 struct ReadOutcome {
   Code code = Code::kOk;  // OK: the applied state may now serve the read
   std::string message;

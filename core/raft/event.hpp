@@ -51,6 +51,8 @@ struct LogPersisted {
 // The state machine has applied everything up to this index.
 struct Applied {
   Index index;
+  // A damaged state machine has discarded the entries up to here, so later ones may follow.
+  Index skipped = {};
 };
 
 // Response to a LoadRequest: contiguous entries from its first index, possibly fewer than requested

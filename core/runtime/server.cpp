@@ -297,7 +297,7 @@ void Server::Impl::record_is_alone(const NodeView& view) {
   const bool is_alone = view.membership.find(view.id) != nullptr &&
                         !view.membership.is_host_only(view.id) &&
                         std::ranges::count_if(view.membership.members(), has_replica) == 1;
-  if (Status s = update_identity(&IdentityFile::is_alone, is_alone); !s.ok())
+  if (Status s = update_identity(&IdentityFile::is_alone, std::optional(is_alone)); !s.ok())
     KVS_LOG(kWarn, "server", "cannot record the number of members: {}", s.message());
 }
 

@@ -49,6 +49,8 @@ Status Server::Impl::on_default_failed(const Status& why) {
                        ? not_repaired("this node may have the only copy of some writes")
                        : check_may_repair();
   const std::lock_guard held(file_mutex);
+  if (allowed.ok() && !file.is_alone.has_value())
+    allowed = not_repaired("this version has not seen its members yet");
   if (allowed.ok())
     allowed = check_can_replace(data_dir(), file, services.clock.wall_ms(), services.space);
   // A start may find more room, and must then still be able to ask for the repair.

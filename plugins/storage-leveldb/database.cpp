@@ -38,8 +38,9 @@ void check(const leveldb::Status& status) {
     if (mentions_errno(message, scarce)) throw sdk::Error(KVS_E_NO_MEMORY, message, scarce);
   }
   // A file that LevelDB's metadata refers to is missing or too short.
-  if (status.IsNotFound() || status.IsInvalidArgument()) throw sdk::Error(KVS_E_CORRUPT, message);
-  throw sdk::Error(KVS_E_IO, message);
+  const bool is_corrupt = status.IsNotFound() || status.IsInvalidArgument();
+  throw sdk::Error(is_corrupt ? KVS_E_CORRUPT : KVS_E_IO, message,
+                   mentions_errno(message, ENOENT) ? ENOENT : 0);
 }
 
 void Database::HostLogger::Logv(const char* format, std::va_list args) {

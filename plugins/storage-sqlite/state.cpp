@@ -115,7 +115,8 @@ kvs_status View::get(uint32_t table, std::string_view key, sdk::ValueSink out) {
   return out(value);
 }
 
-// A damaged key can mislead a search.  That then ends beside it, so its checksum shows the damage.
+// A damaged key can mislead a search.  That then ends beside it.  It is either the wanted key, or
+// out of order.
 void View::check_neighbours(uint32_t table, std::string_view key) {
   for (const bool is_before : {false, true}) {
     const ScanShape shape{is_before, is_before};
@@ -123,8 +124,12 @@ void View::check_neighbours(uint32_t table, std::string_view key) {
     scan.bind(1, static_cast<uint64_t>(table));
     scan.bind(2, is_before ? std::string_view("") : key);
     if (is_before) scan.bind(3, key);
-    if (scan.step() && scan.number(2) != pair_sum(table, scan.bytes(0), scan.bytes(1)))
-      throw corrupt_state("a pair is damaged");
+    if (scan.step() && scan.number(2) != pair_sum(table, scan.bytes(0), scan.bytes(1))) {
+      const std::string damaged(scan.bytes(0));
+      if (scan.number(2) == pair_sum(table, key, scan.bytes(1)) ||
+          (scan.step() && (is_before ? scan.bytes(0) >= damaged : scan.bytes(0) <= damaged)))
+        throw corrupt_state("a pair is damaged");
+    }
     reader().release_scan(shape, std::move(scan));
   }
 }

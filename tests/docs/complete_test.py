@@ -122,7 +122,7 @@ def test_alerts():
 
 
 def test_health_checks():
-    checks = {*re.findall(r'\breport\("(\w+)"', read("core/node/status/health.cpp") + read("core/controller/controller.cpp")),
+    checks = {*re.findall(r'\b(?:report|warn)\("(\w+)"', read("core/node/status/health.cpp") + read("core/controller/controller.cpp")),
               *re.findall(r'\["checks"\]\["(\w+)"\] =', read("core/runtime/engine/engine_control.cpp"))}
     require_none(f"{name} is only in one of the source and runbook.md"
                  for name in checks ^ runbook("Health checks"))

@@ -39,7 +39,7 @@ def journal_bytes(node):
 
 def files_of(node):
     return {path: path.is_file() and hashlib.sha256(path.read_bytes()).digest()
-            for path in node.data_dir.rglob("*")}
+            for path in node.data_dir.rglob("*") if path.name != "ballast"}
 
 
 def create_all(node):

@@ -107,8 +107,9 @@ def test_the_check_fails_if_a_start_would() -> None:
         both_refuse("is not encrypted", f"--set=encryption.key=file:{key}")
         identity = node.data_dir / "node.json"
         text = identity.read_text()
-        for message, changed in [("belongs to node", text.replace(node.name, "other")),
-                                 ("is damaged", text[:9])]:
+        identity.with_suffix(".json.spare").unlink()
+        for message, changed in [("belongs to node", text.replace(node.name, "other").replace("crc32c", "note")),
+                                 ("its checksum is wrong", text.replace(node.name, "other")), ("is damaged", text[:9])]:
             identity.write_text(changed)
             both_refuse(message)
         identity.write_text(text)

@@ -238,7 +238,7 @@ def test_a_repair_without_room_waits_and_says_so():
         fill(other, VALUES | {f"bulk/{number}": os.urandom(MIB) for number in range(120)})
         ok(victim, "POST", "/admin/snapshot")
         wait_for("a short log", lambda: sum(path.stat().st_size for path in small_disk(victim).glob("log/*/*")) < 8 * MIB)
-        filler = fill_small_disk(victim, json.loads((small_disk(victim) / "disk.json").read_text())["reserve_bytes"] // MIB + 100)
+        filler = fill_small_disk(victim, 300)  # a little above the reserve
         own_dir, victim.data_dir = victim.data_dir, small_disk(victim)
         damage(victim, STATE, piece("a"))
         victim.data_dir = own_dir

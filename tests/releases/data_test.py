@@ -2,6 +2,7 @@
 
 Method: real servers start on the fixtures; their contents are compared with expected.json.
 """
+import base64
 import collections
 import contextlib
 import json
@@ -27,6 +28,7 @@ from data_fixture import (
     unread_fields,
 )
 from harness import TIMEOUT, equal, spawn, wait_for
+from harness.api import refusal
 from harness.keyspaces import create
 from harness.programs import client
 
@@ -78,6 +80,19 @@ def check_fixture(name):
 def test_every_fixture_opens_whole():
     for name in names("*/*"):
         check_fixture(name)
+
+
+def test_a_salvage_saves_every_key_of_every_fixture():
+    for name in names("*/*"):
+        with unpacked(name) as expected:
+            if expected["kind"] != "data" or any("encryption.key" in one for one in expected["server_args"]):
+                continue
+            node, before = prepared_node(expected), file_hashes()
+            run(*node.command(), "--salvage=saved")
+            equal(file_hashes(), before)
+            saved = Path("saved").read_bytes()
+            equal([key for key in expected["keys"] if base64.b64decode(key["key_base64"]) not in saved], [])
+            equal(sorted(path.suffix[1:] for path in Path().glob("saved.*")), sorted(expected.get("keyspaces", {})))
 
 
 def test_an_old_snapshot_is_restored_with_a_revision_gap():
@@ -207,7 +222,7 @@ def test_the_client_guards_a_deletion_at_an_old_level():
         with node.running():
             node.wait_ready()
             create(node, "empty")
-            equal(spaces.refusal(node, "DELETE", "/keyspaces/empty?if_empty=true"), (501, "unsupported"))
+            equal(refusal(node, "DELETE", "/keyspaces/empty?if_empty=true"), (501, "unsupported"))
             assert "pass --force" in client(node, "keyspace", "delete", "events", code=5)
             client(node, "keyspace", "delete", "empty")
 

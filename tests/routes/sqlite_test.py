@@ -7,7 +7,7 @@ import sqlite3
 
 import grpc
 
-from harness import Cluster, Node, equal
+from harness import Cluster, Node, equal, wait_for
 from harness.programs import refused_start
 
 
@@ -30,7 +30,7 @@ def test_a_listing_of_keys_verifies_them() -> None:
         with contextlib.suppress(grpc.RpcError):
             listed = list(node.lease.LeaseTimeToLive(ID=7, keys=True).keys)
         equal(listed, [])
-        assert node.wait_exit() != 0 and "a pair is damaged" in node.log()
+        wait_for("the report", lambda: "a pair is damaged" in node.log())
 
 
 def test_a_damaged_term_does_not_discard_the_log() -> None:

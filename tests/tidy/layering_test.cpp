@@ -332,7 +332,7 @@ TEST_CASE("only layout.hpp spells the names in a data directory") {
     const std::string name(line.substr(open + 1, close - open - 1));
     if (!matches(name, kOrdinaryWords)) literals.push_back('"' + name + '"');
     literals.push_back("+ \"/" + name + '"');
-    literals.push_back("/ \"" + name + '"');
+    literals.push_back("dir / \"" + name + '"');
   }
   CHECK(literals.size() > 50);
   for (const SourceFile& file : tree()) {

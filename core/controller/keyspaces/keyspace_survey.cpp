@@ -514,6 +514,7 @@ ordered_json Survey::describe(const Keyspace& keyspace, const Catalog& catalog,
 }
 
 ordered_json Survey::describe_default(const Context& ctx) const {
+  bool is_damaged = false;
   auto replicas = ordered_json::array();
   for (const MemberInfo& member : ctx.membership().members()) {
     const raft::Member* role = ctx.raft().configuration().find(member.id);
@@ -521,10 +522,16 @@ ordered_json Survey::describe_default(const Context& ctx) const {
     const char* state = role->voter ? "voter" : role->auto_promote ? "joining" : "learner";
     if (!versions_.contains(member.id)) state = "unreachable";
     replicas.push_back({{"node_id", member.name}, {"state", state}});
+    const bool is_self = member.id == ctx.identity().id;
+    const std::string damage =
+        is_self ? ctx.integrity().worst() : ctx.integrity().problem_of(member.name);
+    if (!damage.empty()) replicas.back()["problem"] = damage;
+    is_damaged = is_damaged || !damage.empty();
   }
   const MemberInfo* leader = ctx.membership().find(ctx.raft().leader());
   ordered_json out = summary(kDefaultKeyspace, 0, ctx.identity().cluster,
                              leader != nullptr ? leader->name : "", replicas);
+  if (is_damaged && leader != nullptr) out["status"] = "degraded";
   out["auth"] = auth_mode_of(ctx.applied());
   out["backup_time_ms"] = ctx.backup_time_ms();
   return out;

@@ -63,8 +63,8 @@ std::string damage_risk(const Keyspace& keyspace, const Survey& survey) {
   }
   if (nodes.empty()) return "";
   return fmt::format(
-      "has a damaged replica on {}, which may have newer writes: salvage it first. "
-      "To delete it, force the recovery",
+      "has a damaged replica on {}, which may have newer writes: to go on without it, "
+      "force the recovery. Its files are then kept in a folder old-data-N",
       fmt::join(nodes, " and "));
 }
 

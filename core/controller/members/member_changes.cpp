@@ -60,6 +60,11 @@ void MemberChanges::add(ControlPtr control) {
   if (Status s = args.first_error(); !s.ok()) return control->fail(s);
   if (Status s = check_stable(stable_ms, nullptr, counts_new); !s.ok()) return control->fail(s);
   if (Status s = check_host_only(wanted); !s.ok()) return control->fail(s);
+  if (!wanted.host_only && ctx_.is_alone() && !ctx_.integrity().damage.empty()) {
+    return control->fail(
+        Status(Code::kConflict, "the only member is damaged, so it cannot give a new one a copy: " +
+                                    ctx_.integrity().damage));
+  }
   if (Status s = assign_id(&wanted); !s.ok()) return control->fail(s);
   // Finish shortly before the caller's deadline, so that the response can report the progress.
   const uint64_t now_ms = ctx_.now_ms();

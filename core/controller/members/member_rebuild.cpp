@@ -131,6 +131,8 @@ Result<MemberRebuild::Plan> MemberRebuild::plan(const std::string& name,
   const raft::Member* role = ctx_.raft().configuration().find(member->id);
   const bool is_learner = role != nullptr && !role->voter && !role->auto_promote;
   Plan plan{{name, member->address, is_learner, {}, member->host_only}};
+  if (ctx_.integrity().lacks_files(name))
+    return Status(Code::kConflict, fmt::format("'{}' runs without its files: stop it first", name));
   if (responds(member->id) && !obstacle_of(ctx_, peers_, name).lasting) return plan;
 
   const auto namesake = namesakes_.find(member->id);

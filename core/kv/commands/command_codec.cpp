@@ -131,7 +131,8 @@ struct Writer {
   void operator()(const Checkpoint& checkpoint) {
     if (checkpoint.mend_token != 0) {
       e.u8(kMendCheckpoint);
-      return e.u64(checkpoint.mend_token);
+      e.u64(checkpoint.mend_token);
+      return e.varint(checkpoint.void_index);
     }
     if (checkpoint.part_bytes == 0) return e.u8(kCheckpoint);
     e.u8(kPartCheckpoint);
@@ -255,7 +256,7 @@ class CommandReader {
     if (kind == kMendCheckpoint) {
       const uint64_t token = in_.u64();
       if (token == 0) in_.fail();
-      return {.mend_token = token};
+      return {.mend_token = token, .void_index = in_.varint()};
     }
     Checkpoint part{in_.varint(), in_.u32(), std::string(in_.bytes())};
     if (part.part_bytes == 0) in_.fail();

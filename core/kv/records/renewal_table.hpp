@@ -50,7 +50,7 @@ inline constexpr SystemRecord kRows[] = {
     {kMachineKey,         kRewritten, kRewritten, kRewritten, "the revision"},
     {kFeatureKey,         kKept,      kKept,      kOwn,       "the feature level"},
     // A restore draws a new secret for tokens.  A recovery raises the revision of the rules.
-    {auth::kPrefix,       kRewritten, kRewritten, kRewritten, "the users and roles"},
+    {auth::kPrefix,       kRewritten, kRewritten, kRewritten, "some users or roles"},
     {kLeasePrefix,        kKept,      kKept,      kRewritten, "leases"},
     {kLeaseIndexPrefix,   kKept,      kKept,      kKept,      "the index of leases"},
     // The lost writes may include keep-alives.

@@ -1,6 +1,7 @@
 #include "kv/repair/intact_copy.hpp"
 
 #include <algorithm>
+#include <map>
 #include <set>
 #include <utility>
 #include <vector>
@@ -69,11 +70,44 @@ class IntactCopy {
     if (!checked.ok() && !is_damage(checked)) return checked;
     if (!checked.ok()) {
       if (Status s = lose_records(row); !s.ok()) return s;
+      if (row.key == auth::kPrefix) return copy_damaged_rules(range);
       // The records of any other row depend on each other.
       if (row.key != kLeasePrefix) return Status();
     }
     return each([&](Bytes k, Bytes v) { return copy_record(row, k, v); },
                 [](const Gap&) { return Status(); });
+  }
+
+  // Without any rules, the copy would be open to all.  A lost user or role only takes rights away.
+  // If root is lost, it returns without a password.  If the settings are lost, auth is on.
+  Status copy_damaged_rules(const ScanOptions& range) {
+    constexpr uint64_t kUnusedNumber = uint64_t{1} << 40;
+    std::map<std::string, std::string> records;
+    const auto keep = [&records](Bytes key, Bytes value) {
+      records.emplace(key, value);
+      return Status();
+    };
+    if (Status s = scan_around_damage(view_, range, keep, [](const Gap&) { return Status(); });
+        !s.ok())
+      return s;
+    const std::string root(auth::kRootName);
+    auth::Settings settings{auth::Mode::kOn, 1, kUnusedNumber,
+                            std::string(auth::kSecretBytes, '\0')};
+    const auto find = [&records](const auto& record, auto decode) {
+      const auto found = records.find(auth::encode(record).first);
+      return found == records.end() ? record : decode(found->first, found->second).value();
+    };
+    settings = find(settings, [](Bytes, Bytes value) { return auth::decode_settings(value); });
+    const auth::Role role =
+        find(auth::Role{root, settings.next_number++, 0, {}}, auth::decode_role);
+    auth::User user = find(auth::User{root, settings.next_number++, 1, "", {}}, auth::decode_user);
+    if (std::ranges::count(user.roles, role.number) == 0) user.roles = {role.number};
+    for (const auth::Record& one : {auth::encode(settings), auth::encode(role), auth::encode(user)})
+      records[one.first] = one.second;
+    for (const auto& [key, value] : records) {
+      if (Status s = sink_(kTableSystem, key, value); !s.ok()) return s;
+    }
+    return Status();
   }
 
   Status get(const SystemRecord& row, PairVisitor visit) {
@@ -261,17 +295,6 @@ std::string Loss::describe() const {
 
 Status copy_intact(View& view, const PairSink& sink, FunctionRef<Status(const Loss&)> on_loss) {
   return IntactCopy(view, sink, on_loss).run();
-}
-
-Result<uint64_t> copy_without_damaged_history(View& view, const PairSink& sink) {
-  uint64_t revision = 0;
-  const Status status = copy_intact(view, sink, [&revision](const Loss& loss) {
-    revision = loss.revision;
-    if (loss.kind == Loss::Kind::kHistory) return Status();
-    return corrupt("no other member has a copy of the damaged part");
-  });
-  if (!status.ok()) return status;
-  return revision;
 }
 
 }  // namespace kvstore::kv

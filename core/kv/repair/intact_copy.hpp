@@ -32,10 +32,6 @@ struct Loss {
 // Damage in the history takes all older changes.
 Status copy_intact(View& view, const PairSink& sink, FunctionRef<Status(const Loss&)> on_loss);
 
-// Like copy_intact(), but CORRUPT unless the copy has all keys and system records.  Returns the
-// revision up to which the history is lost, or 0.
-Result<uint64_t> copy_without_damaged_history(View& view, const PairSink& sink);
-
 // Returns `key` in quotes, with \xNN for each byte that is not printable ASCII.
 std::string quote_key(Bytes key);
 

@@ -101,9 +101,14 @@ std::vector<kv::LeaseRef> LeaseClock::take_due(size_t max) {
       look_at(id, entry);
       continue;
     }
+    if (entry.failures != 0 && !due.empty()) {
+      look_at(id, entry);
+      break;
+    }
     entry.proposed = true;
     entry.overdue = entry.overdue || !entry.ending;
     due.push_back({id, entry.generation});
+    if (entry.failures != 0) break;
   }
   return due;
 }
@@ -115,6 +120,20 @@ void LeaseClock::end_not_proposed(const std::vector<kv::LeaseRef>& leases) {
     it->second.proposed = false;
     if (!it->second.ending) it->second.overdue = false;
     look_at(lease.id, it->second);
+  }
+}
+
+void LeaseClock::end_failed(const std::vector<kv::LeaseRef>& leases) {
+  constexpr uint8_t kFailuresMax = 4;
+  constexpr uint64_t kPausesMs[kFailuresMax] = {0, 10'000, 600'000, 3'600'000};
+  for (const kv::LeaseRef& lease : leases) {
+    auto it = leases_.find(lease.id);
+    if (it == leases_.end() || it->second.generation != lease.generation) continue;
+    Entry& entry = it->second;
+    entry.proposed = false;
+    entry.deadline_ms = clock_ms_ + kPausesMs[entry.failures];
+    if (entry.failures + 1 < kFailuresMax) ++entry.failures;
+    look_at(lease.id, entry);
   }
 }
 
@@ -146,13 +165,14 @@ void LeaseClock::release(uint64_t id) {
 bool LeaseClock::renew(uint64_t id) {
   auto it = leases_.find(id);
   if (it == leases_.end() || it->second.ending) return false;
-  if (it->second.proposed) return false;
+  if (it->second.proposed || it->second.failures != 0) return false;
   it->second.deadline_ms = full_time(it->second.ttl_ms);
   return true;
 }
 
 LeaseClock::Lease LeaseClock::describe(uint64_t id, const Entry& entry) const {
-  Lease lease{id, entry.ttl_ms, 0, entry.ending || entry.proposed, entry.owner, entry.shared};
+  Lease lease{id,          entry.ttl_ms, 0, entry.ending || entry.proposed || entry.failures != 0,
+              entry.owner, entry.shared};
   if (!lease.ends)
     lease.remaining_ms =
         std::min(entry.deadline_ms - std::min(entry.deadline_ms, clock_ms_), entry.ttl_ms);

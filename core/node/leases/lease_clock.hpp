@@ -50,6 +50,8 @@ class LeaseClock {
   // renewed, unless end_not_proposed() reports that their LeaseEnd is in no log.
   std::vector<kv::LeaseRef> take_due(size_t max);
   void end_not_proposed(const std::vector<kv::LeaseRef>& leases);
+  // Their LeaseEnd has met a damaged key.  Each is due again alone, after ever longer pauses.
+  void end_failed(const std::vector<kv::LeaseRef>& leases);
 
   // Makes the granted leases of deleted users expire now, unless they are shared or their TTL is at
   // most `ttl_ms`.
@@ -83,6 +85,7 @@ class LeaseClock {
     bool proposed = false;     // a LeaseEnd is in flight
     bool overdue = false;      // it ends because it expired
     bool shared = false;
+    uint8_t failures = 0;  // of its LeaseEnd
     uint32_t holds = 0;
     uint64_t owner = 0;
   };

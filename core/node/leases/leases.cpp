@@ -97,7 +97,8 @@ void Leases::expire(uint64_t now_ms) {
   checkpoints_.propose_due(now_ms);
   expire_orphans();
   while (ends_in_flight_ < kEndsInFlightMax) {
-    std::vector<kv::LeaseRef> due = clock_.take_due(kv::kLeaseEndMax);
+    std::vector<kv::LeaseRef> due =
+        clock_.take_due(ctx_.integrity().damage.empty() ? kv::kLeaseEndMax : 1);  // one may fail
     if (due.empty()) return;
     end_leases(std::move(due), now_ms + kEndDeadlineMs);
   }
@@ -129,6 +130,7 @@ void Leases::on_end_answered(const std::vector<kv::LeaseRef>& due, raft::Term te
       outcome.at.index != raft::Index{} && outcome.result.reason != Reason::kStandby;
   if (!applied && outcome.committed == Committed::kNo && term == led_in_)
     clock_.end_not_proposed(due);
+  if (has_met_damage(outcome) && term == led_in_) clock_.end_failed(due);
   // A rejected command is retried on the next tick.
   if (outcome.code == Code::kOk) expire(ctx_.now_ms());
 }

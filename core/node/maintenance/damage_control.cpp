@@ -10,6 +10,7 @@
 
 #include "base/log.hpp"
 #include "kv/commands/command_codec.hpp"
+#include "kv/repair/damaged_reads.hpp"
 #include "node/arguments.hpp"
 #include "node/json_bytes.hpp"
 #include "node/status/status_report.hpp"
@@ -21,11 +22,15 @@ constexpr uint64_t kFirstPauseMs = 500;
 constexpr uint64_t kPauseMsMax = 3'600'000;
 constexpr uint64_t kHealthTimeoutMs = 1'000;
 constexpr uint64_t kMendStepTimeoutMs = 10'000;
+constexpr uint64_t kLeadingMendMsMax = 1'000;
 constexpr uint64_t kReportIntervalMs = 1'000;
 // After this many, a healthy majority replaces the member instead.
 constexpr uint32_t kAttemptsMax = 3;
 // Whatever has removed the files may be about to remove those of the other members too.
 constexpr uint64_t kLostFilesPauseMs = 2'000;
+
+constexpr const char* kLostFilesAdvice =
+    ". It accepts no writes. Stop it, but save a snapshot first unless another member has the data";
 
 bool has_damage(const Findings& found) {
   return !found.state.empty() || !found.log.empty();
@@ -44,7 +49,7 @@ void DamageControl::on_failed_read(const Status& why) {
 
 void DamageControl::on_findings(const Findings& found) {
   is_busy_ = false;
-  if (is_blocked_ || !ctx_.integrity().lost_files.empty()) return;
+  if (blocked_at_ != 0 || !ctx_.integrity().lost_files.empty()) return;
   found_ = found;
   if (!has_damage(found)) {
     const bool was_damaged = !std::exchange(ctx_.integrity().damage, {}).empty();
@@ -52,6 +57,9 @@ void DamageControl::on_findings(const Findings& found) {
     outlook_.clear();
     attempts_ = 0;
     if (was_damaged) pauses_ = 0;
+    // A lone member may have diverged before its start.
+    if (std::exchange(has_diverged_, false) || (was_damaged && ctx_.is_alone()))
+      log_.drop_applied();
     return pause();
   }
   if (found.state.empty() && attempts_ < kAttemptsMax) {
@@ -63,23 +71,27 @@ void DamageControl::on_findings(const Findings& found) {
   ask_others();
 }
 
-void DamageControl::on_apply_blocked(const Status& why) {
+void DamageControl::on_apply_blocked(uint64_t index, const Status& why) {
   if (!ctx_.options().repairs || ctx_.applied().feature_level < kv::kMendLevel) return stop_(why);
-  is_blocked_ = true;
+  blocked_at_ = index;
   found_ = {.state = why.message()};
   next_ms_ = pauses_ = attempts_ = 0;
 }
 
 void DamageControl::on_mended(const Status& outcome) {
-  mend_token_ = 0;
+  const uint64_t token = std::exchange(mend_token_, 0);
   ctx_.integrity().is_mending = false;
   if (!outcome.ok()) {
     if (outcome.code() == Code::kNoSpace) attempts_ = 0;  // a replacement needs that room too
+    // Each other member has then failed to read the same pair of the same state.
+    if (blocked_at_ != 0 && outcome.code() == Code::kCorrupt &&
+        mend_sources_.size() + 1 == ctx_.raft().configuration().members.size())
+      propose({.mend_token = token, .void_index = blocked_at_});
     report("its repair has failed, and will be repeated: " + outcome.message());
     return pause();
   }
   KVS_LOG(kInfo, "repair", "replaced the state by an intact copy");
-  is_blocked_ = false;
+  blocked_at_ = 0;
   is_suspected_ = true;
   next_ms_ = 0;
 }
@@ -87,22 +99,26 @@ void DamageControl::on_mended(const Status& outcome) {
 void DamageControl::on_lost_files(const std::string& problem) {
   std::string& known = ctx_.integrity().lost_files;
   if (problem.empty()) {
-    if (!known.empty()) stop_(corrupt(known + ", but they are back"));
+    if (!known.empty()) stop_(corrupt("its files had vanished, but they are back"));
     return;
   }
   if (!known.empty()) return;
-  known = "its files were deleted, moved or unmounted: " + problem;
-  KVS_LOG(kError, "repair",
-          "{}. It accepts no writes. Unless other members have the data, save a snapshot before "
-          "you stop it",
-          known);
+  known = kLostFiles + problem + kLostFilesAdvice;
+  KVS_LOG(kError, "repair", "{}", known);
   next_ms_ = ctx_.now_ms() + kLostFilesPauseMs;
 }
 
 void DamageControl::on_state_replaced() {
-  is_blocked_ = false;
+  blocked_at_ = 0;
   if (mend_token_ != 0) abandon_mend({Code::kCancelled, "a snapshot has replaced the state"});
   next_ms_ = 0;
+}
+
+// Without peers, the log may have the last good copy of a key, so it stays while the damage does.
+void DamageControl::on_state_diverged() {
+  has_diverged_ = ctx_.is_alone();
+  is_suspected_ = true;
+  if (!has_diverged_) log_.drop_applied();
 }
 
 // ---- Deciding
@@ -114,9 +130,10 @@ void DamageControl::tick(uint64_t now_ms) {
   if (port == nullptr) return;
   if (saved_damage_ != integrity.damage || saved_problem_ != integrity.problem)
     port->save(saved_damage_ = integrity.damage, saved_problem_ = integrity.problem);
+  if (!ctx_.is_alone() && std::exchange(has_diverged_, false)) log_.drop_applied();
   if (mend_token_ != 0) return continue_mend(now_ms);
   if (is_busy_ || now_ms < next_ms_ || ctx_.draining() || ctx_.installing()) return;
-  if (is_blocked_ || !integrity.lost_files.empty()) return ask_others();
+  if (blocked_at_ != 0 || !integrity.lost_files.empty()) return ask_others();
   if (!std::exchange(is_suspected_, false) && integrity.damage.empty()) {
     pauses_ = 0;
     return;
@@ -198,14 +215,16 @@ void DamageControl::ask_others() {
 void DamageControl::decide(const Others& others) {
   const bool is_replaceable = others.healthy_voters.size() >= ctx_.raft().configuration().quorum();
   next_ms_ = ctx_.now_ms() + 2 * kFirstPauseMs;
-  if (const std::string& lost = ctx_.integrity().lost_files; !lost.empty()) {
-    if (is_replaceable && ctx_.options().may_stop_for_lost_files()) stop_(corrupt(lost));
-    return;
-  }
   if (ctx_.draining()) return;
   // A damaged leader could not bring a member that lags up to date.
-  if (ctx_.leads() && !ctx_.raft().transferring() && !others.healthy_voters.empty())
+  if (ctx_.leads() && !ctx_.raft().transferring() && !others.healthy_voters.empty() &&
+      (is_replaceable || ctx_.integrity().lost_files.empty()))
     ctx_.step(raft::TransferLeadership{others.healthy_voters.front()});
+  if (const std::string& lost = ctx_.integrity().lost_files; !lost.empty()) {
+    if (is_replaceable && ctx_.options().may_stop_for_lost_files())
+      stop_(corrupt(lost.substr(0, lost.rfind(kLostFilesAdvice))));
+    return;
+  }
   const bool can_mend = !found_.state.empty() && ctx_.applied().feature_level >= kv::kMendLevel;
   if (!ctx_.options().repairs) {
     report("integrity.mode does not allow its repair");
@@ -229,6 +248,10 @@ void DamageControl::decide(const Others& others) {
 
 // ---- Mending
 
+bool DamageControl::is_long_mend() const {
+  return mend_token_ != 0 && ctx_.now_ms() > mend_begun_ms_ + kLeadingMendMsMax;
+}
+
 void DamageControl::begin_mend(const std::vector<raft::NodeId>& sources) {
   report("it is being repaired");
   ++attempts_;
@@ -236,21 +259,26 @@ void DamageControl::begin_mend(const std::vector<raft::NodeId>& sources) {
   const uint64_t token = first_number(ctx_.identity().id.value, ctx_.ports().clock) | 1;
   mend_token_ = token;
   mend_sources_ = sources;
+  mend_begun_ms_ = ctx_.now_ms();
   mend_deadline_ms_ = ctx_.now_ms() + kMendStepTimeoutMs;
   std::vector<RunFetcher> fetchers;
   for (const raft::NodeId member : sources) {
-    fetchers.emplace_back([this, member](uint32_t table, std::string lower, RunCompletion done) {
-      ctx_.ports().executor->post([=, this] { fetch(member, table, lower, done); });
+    fetchers.emplace_back([this, member](RunRequest request, RunCompletion done) {
+      ctx_.ports().executor->post([=, this] { fetch(member, request, done); });
     });
   }
   ctx_.ports().repair->expect_mend(token, std::move(fetchers));
+  propose({.mend_token = token});
+}
+
+// If it is lost, the next attempt follows.
+void DamageControl::propose(const kv::Checkpoint& checkpoint) {
   std::vector<ProposalPtr> proposals;
-  Proposal& checkpoint = *proposals.emplace_back(std::make_unique<Proposal>());
-  checkpoint.command = kv::encode_command(kv::Checkpoint{.mend_token = token});
-  checkpoint.level = kv::kMendLevel;
-  checkpoint.deadline_ms = mend_deadline_ms_;
-  // If it is lost, the deadline ends the attempt.
-  checkpoint.done = Completion<ProposalOutcome>([](ProposalOutcome&&) {});
+  Proposal& proposal = *proposals.emplace_back(std::make_unique<Proposal>());
+  proposal.command = kv::encode_command(checkpoint);
+  proposal.level = kv::kMendLevel;
+  proposal.deadline_ms = ctx_.now_ms() + kMendStepTimeoutMs;
+  proposal.done = Completion<ProposalOutcome>([](ProposalOutcome&&) {});
   router_.submit(std::move(proposals));
 }
 
@@ -270,25 +298,31 @@ void DamageControl::abandon_mend(const Status& why) {
   if (ctx_.ports().repair->cancel_mend()) on_mended(why);
 }
 
-void DamageControl::fetch(raft::NodeId member, uint32_t table, const std::string& lower,
-                          RunCompletion done) {
+void DamageControl::fetch(raft::NodeId member, const RunRequest& request, RunCompletion done) {
   if (ctx_.failed() || ctx_.draining())
     return done(Status(Code::kCancelled, "the node is stopping"));
   const auto on_response = [done = std::move(done)](ControlOutcome&& outcome) {
-    if (outcome.code != Code::kOk) return done(Status(outcome.code, outcome.message));
-    done(kv::PairRun::decode(Arguments(outcome.json).bytes("run").value_or("")));
+    if (outcome.code != Code::kOk)
+      return done(
+          Status(outcome.code == Code::kBusy ? Code::kBusy : Code::kUnreachable, outcome.message));
+    const std::optional<std::string> run = Arguments(outcome.json).bytes("run");
+    done(run ? kv::PairRun::decode(*run) : corrupt("it is damaged there too"));
   };
-  const nlohmann::json request{
-      {"token", mend_token_}, {"table", table}, {"lower_base64", sdk::base64_encode(lower)}};
-  forwarder_.ask_member(member, own_request(Addressee::kMember, kMendReadVerb, text_of(request),
+  const nlohmann::json arguments{{"token", mend_token_},
+                                 {"index", request.index},
+                                 {"table", request.table},
+                                 {"lower_base64", sdk::base64_encode(request.lower)}};
+  forwarder_.ask_member(member, own_request(Addressee::kMember, kMendReadVerb, text_of(arguments),
                                             ctx_.now_ms() + kMendStepTimeoutMs, on_response));
 }
 
+// A response without a run means that the view is damaged there.
 void DamageControl::read(ControlPtr control) {
   Arguments arguments(control->json);
   const uint64_t token = arguments.number("token").value_or(0);
   const uint64_t table = arguments.number("table").value_or(kv::kTableCount);
-  const std::string lower = arguments.bytes("lower").value_or("");
+  const RunRequest request{arguments.number("index").value_or(0), static_cast<uint32_t>(table),
+                           arguments.bytes("lower").value_or("")};
   if (Status s = arguments.first_error(); !s.ok()) return control->fail(s);
   RepairPort* const port = ctx_.ports().repair;
   if (port == nullptr) return control->finish(Code::kUnsupported, "this node keeps no views");
@@ -296,15 +330,14 @@ void DamageControl::read(ControlPtr control) {
   if (table >= kv::kTableCount) return control->finish(Code::kOk, {}, "{}");
   // A port may drop the completion when the node stops, and a held call then fails.
   const uint64_t number = held_.hold(std::move(control));
-  port->read_run(
-      token, static_cast<uint32_t>(table), lower, [this, number](Result<kv::PairRun> run) {
-        const std::string json =
-            run ? text_of(nlohmann::json{{"run_base64", sdk::base64_encode(run->encode())}}) : "";
-        ctx_.ports().executor->post([this, number, json, status = run.status()] {
-          if (ControlPtr call = held_.take(number))
-            call->finish(status.code(), status.message(), json);
-        });
-      });
+  port->read_run(token, request, [this, number](Result<kv::PairRun> run) {
+    const std::string json =
+        run ? text_of(nlohmann::json{{"run_base64", sdk::base64_encode(run->encode())}}) : "{}";
+    const Status status = kv::is_damage(run.status()) ? Status() : run.status();
+    ctx_.ports().executor->post([this, number, json, status] {
+      if (ControlPtr call = held_.take(number)) call->finish(status.code(), status.message(), json);
+    });
+  });
 }
 
 }  // namespace kvstore::node

@@ -38,13 +38,16 @@ class DamageControl {
         stop_(std::move(stop)) {}
 
   void tick(uint64_t now_ms);
+  // Returns true if a mend has kept this member from applying entries for too long to lead.
+  bool is_long_mend() const;
   // These are as in Node.
   void on_failed_read(const Status& why);
   void on_findings(const Findings& found);
-  void on_apply_blocked(const Status& why);
+  void on_apply_blocked(uint64_t index, const Status& why);
   void on_mended(const Status& outcome);
   void on_lost_files(const std::string& problem);
   void on_state_replaced();
+  void on_state_diverged();
   // The two verbs.
   void read(ControlPtr control);
   void take_report(ControlPtr control);
@@ -62,7 +65,8 @@ class DamageControl {
   void begin_mend(const std::vector<raft::NodeId>& sources);
   void continue_mend(uint64_t now_ms);
   void abandon_mend(const Status& why);
-  void fetch(raft::NodeId member, uint32_t table, const std::string& lower, RunCompletion done);
+  void fetch(raft::NodeId member, const RunRequest& request, RunCompletion done);
+  void propose(const kv::Checkpoint& checkpoint);
   void report(const std::string& outlook);
   void pause();
   void tell_leader(uint64_t now_ms);
@@ -76,13 +80,15 @@ class DamageControl {
 
   bool is_suspected_ = false;  // since the last check began
   bool is_busy_ = false;       // a check or ask_others() is in progress
-  bool is_blocked_ = false;    // no entry is applied until a mend or a snapshot replaces the state
+  uint64_t blocked_at_ = 0;    // an entry that needs a damaged pair; no later one is applied
+  bool has_diverged_ = false;  // the applied entries would give a new member another state
   Findings found_;
   std::string outlook_;    // as last reported
   uint32_t attempts_ = 0;  // against the present damage
   uint32_t pauses_ = 0;    // in a row; each is twice as long
   uint64_t next_ms_ = 0;
   uint64_t mend_token_ = 0;
+  uint64_t mend_begun_ms_ = 0;
   uint64_t mend_deadline_ms_ = 0;  // for its checkpoint
   std::vector<raft::NodeId> mend_sources_;
   std::string saved_damage_, saved_problem_;

@@ -14,6 +14,8 @@
 namespace kvstore::node {
 namespace {
 
+// Each attempt that meets damage can interrupt the writes.
+constexpr uint64_t kDamagePauseMs = 600'000;
 constexpr uint64_t kCompactDeadlineMs = 60'000;
 // The time that watches and mirrors get to read the changes of the compacted revision.
 constexpr uint64_t kWatchGraceMs = 5'000;
@@ -84,11 +86,13 @@ void HistoryCompactor::maybe_compact() {
   if (!due && ctx_.options().history == kKeepUntilCompacted)
     due = compaction_of_source(ctx_.applied());
   if (!due && ctx_.now_ms() >= grace_from_ms_ + kWatchGraceMs) due = compaction_for_quota(ctx_);
-  if (!due) return;
+  if (!due || ctx_.now_ms() < paused_until_ms_) return;
   if (!check_not_corrupt(ctx_.applied()).ok() && !ctx_.raft().any_space_low()) return;
   compaction_proposed_ = true;
-  proposer_.propose(*due, ctx_.now_ms() + kCompactDeadlineMs,
-                    [this](ProposalOutcome&&) { compaction_proposed_ = false; });
+  proposer_.propose(*due, ctx_.now_ms() + kCompactDeadlineMs, [this](ProposalOutcome&& outcome) {
+    compaction_proposed_ = false;
+    if (has_met_damage(outcome)) paused_until_ms_ = ctx_.now_ms() + kDamagePauseMs;
+  });
 }
 
 void HistoryCompactor::compact(ControlPtr control) {

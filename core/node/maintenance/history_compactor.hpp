@@ -33,6 +33,7 @@ class HistoryCompactor {
   const DiskReserve& reserve_;
 
   HistoryRetention retention_;
+  uint64_t paused_until_ms_ = 0;
   bool compaction_proposed_ = false;
   uint64_t compacted_revision_ = 0, grace_from_ms_ = 0;
   bool quota_waits_ = false;  // for the end of the grace

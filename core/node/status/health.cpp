@@ -33,6 +33,20 @@ std::string alarm_message(const kv::Alarms& alarms, kv::Alarm::Kind kind) {
   return found == alarms.end() ? "" : kv::check_growth({*found}).message();
 }
 
+// Members without files still respond to their leader, but store nothing.
+std::string lost_majority(const Context& ctx) {
+  const raft::Configuration& configuration = ctx.raft().configuration();
+  std::vector<std::string> names;
+  size_t working = 0;
+  for (const MemberInfo& member : ctx.membership().members()) {
+    if (!configuration.is_voter(member.id)) continue;
+    ctx.integrity().lacks_files(member.name) ? names.push_back(member.name) : void(++working);
+  }
+  if (names.empty() || working >= configuration.quorum()) return "";
+  return fmt::format("the files of {} are gone, so no write succeeds: stop them, and follow {}",
+                     fmt::join(names, " and "), ctx.supervisor().advice().lost_quorum);
+}
+
 }  // namespace
 
 void Health::check(ControlPtr control) const {
@@ -55,6 +69,7 @@ void Health::check(ControlPtr control) const {
                               "old copy of its disk?) and does not count toward a quorum: " +
                                   ctx_.supervisor().advice().reverted
                             : "");
+  if (const std::string why = lost_majority(ctx_); !why.empty()) report("replication", why);
   if (const auto& role = ctx_.applied().mirror; role && !role->check_readable().ok())
     report("fenced", role->check_readable().message());
   const std::string no_space = alarm_message(ctx_.applied().alarms, kv::Alarm::Kind::kNoSpace);

@@ -283,10 +283,8 @@ ordered_json StatusReport::members_json() const {
     if (!ctx_.leads()) return;
     const std::string name = entry->value("node_id", "");
     const Integrity& integrity = ctx_.integrity();
-    const auto other = integrity.of_others.find(name);
-    const std::string damage = name == ctx_.identity().name         ? integrity.worst()
-                               : other != integrity.of_others.end() ? other->second
-                                                                    : "";
+    const std::string damage =
+        name == ctx_.identity().name ? integrity.worst() : integrity.problem_of(name);
     if (!damage.empty()) (*entry)["problem"] = damage;
     const Obstacle obstacle = obstacle_of(ctx_, peers_, name);
     if (obstacle) (*entry)["problem"] = obstacle.reason;

@@ -6,10 +6,11 @@
 namespace kvstore::raft {
 
 void RaftNode::Impl::handle(Applied& event) {
-  if (event.index <= applied_) return;  // late: an installed snapshot covers it
-  KVS_ASSERT(event.index <= dispatched_ && dispatched_ <= commit_);
-  applied_ = event.index;
-  while (!applying_.empty() && applying_.front().first <= applied_) {
+  const Index taken = std::max(event.index, event.skipped);
+  if (taken <= applied_) return;  // late: an installed snapshot covers it
+  KVS_ASSERT(taken <= dispatched_ && dispatched_ <= commit_);
+  applied_ = std::max(applied_, event.index);
+  while (!applying_.empty() && applying_.front().first <= taken) {
     applying_bytes_ -= applying_.front().second;
     applying_.pop_front();
   }

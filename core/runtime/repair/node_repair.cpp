@@ -19,7 +19,7 @@ namespace kvstore::node::runtime {
 
 Status check_can_replace(const std::string& data_dir, const IdentityFile& node, uint64_t time_ms,
                          const CopySpace& space) {
-  if (node.is_alone) return not_repaired("it has no other member");
+  if (node.is_alone == true) return not_repaired("it has no other member");
   if (node.former_id) return not_repaired("an earlier repair has not finished");
   if (node.removed) return not_repaired("this node was removed from its cluster");
   if (const auto [early, late] = std::minmax(node.damage_time_ms, time_ms);

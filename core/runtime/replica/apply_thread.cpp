@@ -159,7 +159,9 @@ Status ApplyThread::apply_group(std::span<ApplyBatch*> group) {
   KVS_ASSERT(results_.size() == entries_.size());
   const uint64_t apply_ns = boot_time_ns() - begin_ns;
   // Report before completing, so that a client that learns of a write can also read it.
-  callbacks_.applied(report());
+  AppliedReport applied = report();
+  if (repair_->mender().is_blocked()) applied.skipped = {entries_.back().index};
+  callbacks_.applied(applied);
   callbacks_.advanced(machine_->revision());
   size_t start = 0;
   for (ApplyBatch* batch : group) {
@@ -217,16 +219,17 @@ bool ApplyThread::is_awaited(uint64_t index) const {
 Status ApplyThread::on_checkpoint(const kv::LogEntry& entry) {
   const auto part = std::get<kv::Checkpoint>(kv::decode_command(entry.data)->command);
   if (part.mend_token != 0) {
-    const Result<bool> is_own = repair_->mender().on_checkpoint(entry, part.mend_token);
-    if (!is_own || *is_own) return is_own.status();
+    const Result<bool> is_done = repair_->mender().on_checkpoint(entry, part);
+    if (!is_done || *is_done) return is_done.status();
   }
   Result<std::unique_ptr<kv::View>> view =
-      repair_->mender().is_blocked() ? Status(Code::kBusy, "this node waits for its repair")
-                                     : store_->open_view();
+      repair_->mender().is_blocked() && part.mend_token == 0
+          ? Status(Code::kBusy, "this node waits for its repair")
+          : store_->open_view();
   if (!view) {
     callbacks_.hashed(entry.index, view.status());
   } else if (part.mend_token != 0) {
-    repair_->views().add(part.mend_token, std::move(*view));
+    repair_->views().add(part.mend_token, machine_->applied_index(), std::move(*view));
   } else if (part.part_bytes != 0) {
     repair_->verifier().verify(std::move(*view), part, entry.index);
   } else {

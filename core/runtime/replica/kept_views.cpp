@@ -12,31 +12,32 @@ constexpr uint64_t kViewIdleMsMax = 30'000;
 
 }  // namespace
 
-void KeptViews::add(uint64_t token, std::shared_ptr<kv::View> view) {
-  queue_.push([this, token, kept = std::move(view)]() mutable {
-    views_.push_back({token, std::move(kept), clock_->now_ms()});
+void KeptViews::add(uint64_t token, uint64_t index, std::shared_ptr<kv::View> view) {
+  queue_.push([this, token, index, kept = std::move(view)]() mutable {
+    views_.push_back({token, index, std::move(kept), clock_->now_ms()});
     if (views_.size() > kKeptViewsMax) views_.pop_front();
     has_views_ = true;
   });
 }
 
-kv::View* KeptViews::use(uint64_t token) {
+KeptViews::Kept* KeptViews::use(uint64_t token) {
   const auto found = std::ranges::find(views_, token, &Kept::token);
   if (found == views_.end()) return nullptr;
   found->used_ms = clock_->now_ms();
-  return found->view.get();
+  return &*found;
 }
 
 void KeptViews::keep(uint64_t token) {
   queue_.push([this, token] { use(token); });
 }
 
-void KeptViews::read_run(uint64_t token, uint32_t table, const std::string& lower,
-                         RunCompletion done) {
+void KeptViews::read_run(uint64_t token, const RunRequest& request, RunCompletion done) {
   queue_.push([=, this, respond = std::move(done)] {
-    kv::View* const view = use(token);
-    if (view == nullptr) return respond(Status(Code::kBusy, "a member has not reached that state"));
-    Result<kv::PairRun> run = kv::read_run(*view, table, lower);
+    const Kept* const kept = use(token);
+    if (kept == nullptr) return respond(Status(Code::kBusy, "a member has not reached that state"));
+    if (kept->index != request.index)
+      return respond(Status(Code::kConflict, "the members that have a copy are at another entry"));
+    Result<kv::PairRun> run = kv::read_run(*kept->view, request.table, request.lower);
     if (kv::is_damage(run.status())) on_failed_read_(run.status());
     respond(std::move(run));
   });

@@ -21,21 +21,21 @@ class KeptViews {
   KeptViews(ThreadPool* pool, Clock* clock, FailedReadFn on_failed_read)
       : clock_(clock), on_failed_read_(std::move(on_failed_read)), queue_(pool) {}
 
-  void add(uint64_t token, std::shared_ptr<kv::View> view);
+  void add(uint64_t token, uint64_t index, std::shared_ptr<kv::View> view);
   // These two are as in RepairPort.
   void keep(uint64_t token);
-  void read_run(uint64_t token, uint32_t table, const std::string& lower, RunCompletion done);
+  void read_run(uint64_t token, const RunRequest& request, RunCompletion done);
   // Closes the views that were not used for a while.  Call it often.
   void expire();
 
  private:
   struct Kept {
-    uint64_t token;
+    uint64_t token, index;
     std::shared_ptr<kv::View> view;
     uint64_t used_ms;
   };
   // Returns null if there is none.
-  kv::View* use(uint64_t token);
+  Kept* use(uint64_t token);
 
   Clock* const clock_;
   const FailedReadFn on_failed_read_;

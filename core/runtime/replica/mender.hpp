@@ -12,7 +12,9 @@
 #include <vector>
 
 #include "kv/apply/state_machine.hpp"
+#include "kv/repair/lost_keys.hpp"
 #include "node/node.hpp"
+#include "plugin/log_store.hpp"
 #include "runtime/disk/copy_space.hpp"
 
 namespace kvstore::node::runtime {
@@ -20,6 +22,7 @@ namespace kvstore::node::runtime {
 class Mender {
  public:
   struct Parts {
+    const plugin::LogStore* log;
     kv::Store* state;
     kv::StateMachine* machine;
     const CopySpace* space;
@@ -50,8 +53,8 @@ class Mender {
   // Like StateMachine::apply(), but appends to `results`.  An entry that it skips is INDETERMINATE.
   Status apply(std::span<const kv::LogEntry> entries, IsAwaited is_awaited,
                std::vector<kv::CommandResult>* results);
-  // Call it after apply() for a Checkpoint with a token.  Returns false if that is another's.
-  Result<bool> on_checkpoint(const kv::LogEntry& entry, uint64_t token);
+  // Call it after apply() for a Checkpoint with a token.  Returns false if it needs a view.
+  Result<bool> on_checkpoint(const kv::LogEntry& entry, const kv::Checkpoint& checkpoint);
   // True while the state is behind the entries that apply() has taken.
   bool is_blocked() const { return is_blocked_; }
   void on_state_replaced();
@@ -66,9 +69,15 @@ class Mender {
   Status apply_alone(const kv::LogEntry& entry, const Status& why, IsAwaited is_awaited,
                      std::vector<kv::CommandResult>* results);
   void skip(const kv::LogEntry& entry, std::vector<kv::CommandResult>* results);
-  Status mend(const kv::LogEntry* checkpoint, const std::vector<RunFetcher>& peers);
-  Status copy(kv::View& view, const std::vector<RunFetcher>& peers, const kv::PairSink& sink);
-  Result<kv::PairRun> fetch(const RunFetcher& peer, uint32_t table, Bytes lower) const;
+  Status apply_as_void(const kv::LogEntry& entry);
+  Status replay(const kv::LogEntry& last);
+
+  using Copy = FunctionRef<Status(kv::View& view, const kv::PairSink& sink)>;
+  Status mend(const kv::LogEntry& checkpoint, const std::vector<RunFetcher>& peers);
+  Status mend_alone(const kv::LogEntry* next);
+  Status mend_at(const kv::LogEntry* checkpoint, const std::vector<RunFetcher>& peers);
+  Status replace_state(const kv::LogEntry* checkpoint, Copy copy);
+  Result<kv::PairRun> fetch(const RunFetcher& peer, const RunRequest& request) const;
 
   const Parts parts_;
   std::atomic<bool> is_alone_{false};
@@ -77,7 +86,9 @@ class Mender {
   std::optional<Expected> expected_;  // guarded by mutex_
 
   bool is_blocked_ = false;
+  uint64_t blocking_term_ = 0;         // of the entry that follows the state
   std::string skipped_configuration_;  // the newest; empty: none
+  std::optional<kv::Loss> obstacle_;   // has ended the last mend_alone()
   Status failure_;                     // of the machine or the store, which stops the replica
   std::vector<kv::CommandResult> scratch_;
 };

@@ -13,7 +13,7 @@ RepairTools::RepairTools(const std::string& folder, const plugin::LogStore* log,
                          std::function<Status()> sync, const Post& post)
     : folder_(folder),
       services_(services),
-      mender_({state, machine, &services->space, layout::path(folder, layout::kState),
+      mender_({log, state, machine, &services->space, layout::path(folder, layout::kState),
                std::move(sync), post}),
       views_(&services->pool, &services->clock,
              [post](const Status& why) { post([why](Node& node) { node.on_failed_read(why); }); }),

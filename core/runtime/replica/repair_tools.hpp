@@ -31,9 +31,8 @@ class RepairTools final : public RepairPort {
   }
   bool cancel_mend() override { return mender_.cancel(); }
   void keep_view(uint64_t token) override { views_.keep(token); }
-  void read_run(uint64_t token, uint32_t table, const std::string& lower,
-                RunCompletion done) override {
-    views_.read_run(token, table, lower, std::move(done));
+  void read_run(uint64_t token, const RunRequest& request, RunCompletion done) override {
+    views_.read_run(token, request, std::move(done));
   }
   void save(const std::string& damage, const std::string& problem) override;
 

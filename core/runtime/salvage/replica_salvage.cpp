@@ -88,9 +88,13 @@ class ReplicaSalvage {
 
   Status apply_log(plugin::StateStore* state) {
     Status damage;
-    Status status =
-        log_ ? apply_whole_log(log_->store, state, always_continue, &damage) : migrate_state(state);
-    if (!status.ok() || damage.ok() || !is_log_whole_) return status;
+    Status status = log_ ? apply_whole_log(log_->store, state, always_continue, &damage, lost_)
+                         : migrate_state(state);
+    if (!status.ok() || damage.ok()) return status;
+    if (!is_log_whole_ || has_lost_data_) {
+      if (log_damage_.ok()) log_damage_ = damage;
+      return status;
+    }
     status = open_damaged_log(damage);
     return status.ok() ? apply_log(state) : status;
   }
@@ -131,6 +135,8 @@ class ReplicaSalvage {
     const Result<kv::AppliedMark> mark = view ? (*view)->applied() : view.status();
     if (!mark) return mark.status();
     const auto on_loss = [this](const kv::Loss& loss) {
+      lost_.add(loss);
+      has_lost_data_ = has_lost_data_ || loss.kind != kv::Loss::Kind::kHistory;
       lose(loss.describe(), loss.kind != kv::Loss::Kind::kHistory);
       return Status();
     };
@@ -186,6 +192,8 @@ class ReplicaSalvage {
   bool has_output_failed_ = false;
   uint64_t revision_ = 0;  // of the file
   Losses losses_;
+  kv::LostKeys lost_;
+  bool has_lost_data_ = false;  // then `lost_` is valid for only one replay
 };
 
 }  // namespace

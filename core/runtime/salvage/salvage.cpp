@@ -100,8 +100,8 @@ class Salvage {
       for (const ReplicaInfo& replica : keyspace.replicas) nodes.insert(replica.node_name);
       if (choose_replica(keyspace.name).second) {
         names.insert(keyspace.name);
-      } else if (nodes.erase(node_.name); !nodes.empty()) {
-        KVS_LOG(kWarn, "server", "this node has no replica of the keyspace {}: salvage it on {}",
+      } else if (nodes.size() > nodes.count(node_.name)) {
+        KVS_LOG(kWarn, "server", "{} has no replica of the keyspace {}: salvage it on {}", source_,
                 keyspace.name, fmt::format("{}", fmt::join(nodes, ", ")));
       } else if (!node_.former_id) {
         names.insert(keyspace.name);  // its loss is an error

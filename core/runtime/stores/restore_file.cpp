@@ -375,6 +375,9 @@ bool is_restore_of_etcd(const std::string& folder) {
 }
 
 std::string planned_settings(const std::string& folder) {
+  std::error_code ignored;  // the caller must not block on another kind of file
+  if (!std::filesystem::is_regular_file(layout::path(folder, layout::kRestorePlan), ignored))
+    return "{}";
   const std::string settings = plan_or_defaults(folder).settings;
   return settings.empty() ? "{}" : settings;
 }

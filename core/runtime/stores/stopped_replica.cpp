@@ -1,10 +1,13 @@
 #include "runtime/stores/stopped_replica.hpp"
 
+#include <algorithm>
+#include <iterator>
 #include <memory>
 #include <vector>
 
 #include <fmt/format.h>
 
+#include "kv/commands/command_codec.hpp"
 #include "kv/repair/damaged_reads.hpp"
 #include "runtime/stores/state_migration.hpp"
 #include "runtime/stores/stored_log.hpp"
@@ -28,7 +31,8 @@ Result<uint64_t> end_of_continuation(const plugin::LogStore& log, const kv::Appl
   return term && *term != applied.term ? applied.index : extent->last.index;
 }
 
-// Delivers the entries before any damage too.
+}  // namespace
+
 Status read_entries(const plugin::LogStore& log, uint64_t first, uint64_t count,
                     std::vector<raft::Entry>* entries) {
   return log.read(first, count, kAppliedBytesMax, [entries](const kvs_entry& stored) {
@@ -38,10 +42,8 @@ Status read_entries(const plugin::LogStore& log, uint64_t first, uint64_t count,
   });
 }
 
-}  // namespace
-
 Status apply_whole_log(const plugin::LogStore& log, plugin::StateStore* state,
-                       const RestoreCheck& may_continue, Status* log_damage) {
+                       const RestoreCheck& may_continue, Status* log_damage, kv::LostKeys lost) {
   const auto fail_log = [log_damage](const Status& why) {
     if (log_damage == nullptr || !kv::is_damage(why)) return why;
     *log_damage = why;
@@ -60,8 +62,15 @@ Status apply_whole_log(const plugin::LogStore& log, plugin::StateStore* state,
     std::vector<raft::Entry> stored;
     const Status read = read_entries(log, (*machine)->applied_index() + 1, count, &stored);
     std::vector<kv::LogEntry> entries;
-    for (const raft::Entry& entry : stored) entries.push_back(to_kv(entry));
-    if (Status s = (*machine)->apply(entries, &results); !s.ok()) return s;
+    const auto unsure = std::ranges::find_if(stored, [&lost](const raft::Entry& entry) {
+      if (entry.kind != raft::EntryKind::kCommand) return false;
+      const Result<kv::DecodedCommand> decoded = kv::decode_command(entry.data.view());
+      return decoded && !lost.admits(decoded->command);
+    });
+    std::transform(stored.begin(), unsure, std::back_inserter(entries), to_kv);
+    if (Status s = entries.empty() ? Status() : (*machine)->apply(entries, &results); !s.ok())
+      return s;
+    if (unsure != stored.end()) return fail_log(corrupt("the next write depends on what is lost"));
     // Single entries confirm the damage, and get past what a larger read takes with it.
     if (!read.ok() && std::exchange(count, 1) == 1) return fail_log(read);
   }

@@ -2,7 +2,9 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
+#include "kv/repair/lost_keys.hpp"
 #include "runtime/stores/restore_file.hpp"
 #include "runtime/stores/store_opener.hpp"
 
@@ -14,8 +16,14 @@ namespace kvstore::node::runtime {
 // client.  The replica must never rejoin its group afterwards.
 //
 // If `log_damage` is given, damage in the log ends the work without an error, and is stored there.
+// So does an entry that depends on what the state has `lost`.
 Status apply_whole_log(const plugin::LogStore& log, plugin::StateStore* state,
-                       const RestoreCheck& may_continue, Status* log_damage = nullptr);
+                       const RestoreCheck& may_continue, Status* log_damage = nullptr,
+                       kv::LostKeys lost = {});
+
+// Appends a few MiB of entries at most.  After damage, it has those before it.
+Status read_entries(const plugin::LogStore& log, uint64_t first, uint64_t count,
+                    std::vector<raft::Entry>* entries);
 
 // Lifecycle: open() once, while no other instance uses the folder.
 class StoppedReplica {

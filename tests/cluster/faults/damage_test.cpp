@@ -33,6 +33,7 @@ struct DamageFixture {
       Node& node = cluster.make_node(engine);
       node.set("state_sync.interval_ms=200");
       node.set("raft.trailing_entries=50");
+      node.set("integrity.mode=off");                 // tests/recovery covers the repairs
       node.set("limits.disk_reserve_bytes=2097152");  // the ballast file is copied and damaged too
       // Small enough for LevelDB to have table files, too.
       if (engine == "default") node.set("state.options.write_buffer_bytes=65536");
@@ -125,7 +126,7 @@ std::map<std::string, fs::path> victims(DamageFixture& fixture) {
   return out;
 }
 
-// Damage may be detected only on a read, and the node then exits. It never returns wrong data.
+// Damage may be detected only on a read, and the node then says so. It never returns wrong data.
 void read_everything(DamageFixture& fixture) {
   Node& node = fixture.node();
   auto client = node.client(seconds(20));
@@ -141,7 +142,8 @@ void read_everything(DamageFixture& fixture) {
   if (listed) CHECK((found == fixture.data));
   if (large) CHECK((large->item.value == pattern(1'200'000, 5)));
   if (!large) CHECK(large.error().kind != client::ErrorKind::kNotFound);
-  if (!listed || !large) CHECK(node.wait_exit() > 0);
+  if (!listed || !large)
+    CHECK(poll_until(seconds(15), [&] { return contains(node.log(), "is damaged"); }));
 }
 
 End damage_one(DamageFixture& fixture, Damage damage, const fs::path& file) {

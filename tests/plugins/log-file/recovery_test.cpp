@@ -176,7 +176,11 @@ TEST_CASE("segments roll over and are deleted when their entries are compacted")
   for (uint32_t lost : {1u, 3u}) {
     const std::string path = f.killed(0, "");
     fs::remove(Fixture::segment(path, lost));
-    CHECK(status_of_open(path) == KVS_E_CORRUPT);
+    // The host drops the unreadable entries if it has applied them.
+    const auto damaged = Fixture::open(path);
+    uint64_t term = 0;
+    CHECK(damaged->state().last.index == 100);
+    CHECK_THROWS_WITH(damaged->term(1, &term), doctest::Contains("missing or damaged"));
   }
   f.log->compact({1, 50});
   CHECK_FALSE(fs::exists(Fixture::segment(f.dir, 1)));

@@ -38,10 +38,10 @@ void SimRepair::on_checkpoint(uint64_t token) {
   continue_mend();
 }
 
-void SimRepair::read_run(uint64_t token, uint32_t table, const std::string& lower,
+void SimRepair::read_run(uint64_t token, const node::RunRequest& request,
                          node::RunCompletion done) {
   const auto view = kept_.find(token);
-  done(view != kept_.end() ? kv::read_run(*view->second, table, lower)
+  done(view != kept_.end() ? kv::read_run(*view->second, request.table, request.lower)
                            : Status(Code::kBusy, "no such view"));
 }
 
@@ -72,13 +72,15 @@ void SimRepair::continue_mend() {
 
 void SimRepair::fetch(const Request& request, int attempts_left) {
   const auto& [source, table, lower] = request;
-  sources_[source](table, lower, [=, this, node = node_, life = node_->life()](auto run) {
-    if (node->life() != life) return;  // this object is gone
-    const bool repeats = run.status().code() == Code::kBusy && attempts_left > 0;
-    if (!repeats) responses_.emplace(request, std::move(run));
-    node->later(20 * kMs,
-                [=, this] { repeats ? fetch(request, attempts_left - 1) : continue_mend(); });
-  });
+  sources_[source]({right_.applied.index, table, lower},
+                   [=, this, node = node_, life = node_->life()](auto run) {
+                     if (node->life() != life) return;  // this object is gone
+                     const bool repeats = run.status().code() == Code::kBusy && attempts_left > 0;
+                     if (!repeats) responses_.emplace(request, std::move(run));
+                     node->later(20 * kMs, [=, this] {
+                       repeats ? fetch(request, attempts_left - 1) : continue_mend();
+                     });
+                   });
 }
 
 }  // namespace kvstore::sim

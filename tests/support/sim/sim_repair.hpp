@@ -28,8 +28,7 @@ class SimRepair final : public node::RepairPort {
   void expect_mend(uint64_t token, std::vector<node::RunFetcher> sources) override;
   bool cancel_mend() override;
   void keep_view(uint64_t /*token*/) override {}
-  void read_run(uint64_t token, uint32_t table, const std::string& lower,
-                node::RunCompletion done) override;
+  void read_run(uint64_t token, const node::RunRequest& request, node::RunCompletion done) override;
   void save(const std::string& /*damage*/, const std::string& /*problem*/) override {}
 
  private:

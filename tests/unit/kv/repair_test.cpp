@@ -5,6 +5,7 @@
 #include "command_generator.hpp"
 #include "kv/records/renewal_table.hpp"
 #include "kv/repair/intact_copy.hpp"
+#include "kv/repair/lost_keys.hpp"
 #include "kv/repair/merged_copy.hpp"
 #include "support/damaged_view.hpp"
 
@@ -75,7 +76,8 @@ TEST_CASE("the copy of an intact state has its keys and its history") {
     Generator generator(seed, {.more_keys = 20});
     apply_random_log(m, generator, 200);
     MemoryData copy;
-    CHECK(copy_without_damaged_history(*m.store.open_view().value(), into(&copy)).value() == 0);
+    const auto refuse = [](const Loss& loss) { return corrupt(loss.describe()); };
+    CHECK(copy_intact(*m.store.open_view().value(), into(&copy), refuse).ok());
     CHECK(have_equal_pairs(copy, m.store.data()));
   }
 }
@@ -113,6 +115,31 @@ TEST_CASE("the copy of a damaged state lacks only what it names, and accepts fur
     m.reopen();
     apply_random_log(m, generator, 100);
   }
+}
+
+TEST_CASE("a state with a lost key applies nothing that may take another branch") {
+  const Loss loss{.gap = {"b", key_after("b"), /*is_key=*/true}};
+  const auto guarded = [](const char* key) {
+    return txn({compare_value(Compare::Op::kEq, key_range(key), "v")}, {put("b", "w")});
+  };
+  Machine m;
+  m.apply({put("b", "v")});
+  DamagedView view(m.store.open_view().value(), {{kTableUser, "b"}}, /*hides_keys=*/true);
+  const Loss wide{.gap = {"a", "c"}};
+  CHECK(overwrites(txn({put("b", "v")}), wide, view));
+  CHECK_FALSE(overwrites(txn({put("bb", "v")}), wide, view));
+  CHECK(overwrites(txn({put("b", "v")}), loss, view));
+  CHECK(overwrites(txn({del(until("a", "c"))}), loss, view));
+  CHECK_FALSE(overwrites(txn({put("b", "", kOpKeepValue)}), loss, view));
+  CHECK_FALSE(overwrites(txn({put("ba", "v")}), loss, view));
+  CHECK_FALSE(overwrites(guarded("a"), loss, view));
+  LostKeys lost;
+  lost.add(loss);
+  CHECK(lost.admits(txn({put("b", "v")})));
+  CHECK(lost.admits(guarded("a")));
+  CHECK_FALSE(lost.admits(txn({nest(guarded("b"))})));
+  CHECK(lost.admits(txn({del("b")})));
+  CHECK_FALSE(lost.admits(guarded("a")));  // the revisions may differ from here on
 }
 
 TEST_CASE("replicas with different damage merge into the original") {

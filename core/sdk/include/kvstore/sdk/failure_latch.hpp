@@ -3,6 +3,7 @@
 #pragma once
 
 #include <atomic>
+#include <cerrno>
 #include <mutex>
 #include <string>
 
@@ -44,7 +45,7 @@ class FailureLatch {
     if (err == nullptr) err = &local;
     bool threw = false;
     kvs_status status = guard(err, [&]() -> kvs_status {
-      check();
+      if (!reads || !lacks_only_names_.load(std::memory_order_relaxed)) check();
       threw = true;
       if constexpr (std::is_void_v<std::invoke_result_t<Fn>>) {
         fn();
@@ -69,6 +70,7 @@ class FailureLatch {
     } catch (...) {
       message_.clear();  // the code alone still latches
     }
+    lacks_only_names_ = err->struct_size >= sizeof(kvs_error) && err->sys_errno == ENOENT;
     code_.store(status, std::memory_order_release);
   }
 
@@ -80,6 +82,8 @@ class FailureLatch {
   }
 
   std::atomic<kvs_status> code_{KVS_OK};
+  // The directory has vanished.  The open files may be the last copy, so reads go on.
+  std::atomic<bool> lacks_only_names_{false};
   mutable std::mutex mutex_;
   std::string message_;
 };
