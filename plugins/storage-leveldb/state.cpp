@@ -62,12 +62,16 @@ State::State(const sdk::StorageOptions& options)
     generations_.set_current(current_->dir().number());
   }
   Database& db = current_->db();
-  finish_interrupted_write(db);
-  std::string meta;
-  db.get(kMetaKey, nullptr, &meta);
-  const kvs_log_id applied = applied_of(db);
-  std::string key, list;
-  db.get(table_key(kOwnTable, kValueListKey, &key), nullptr, &list);
+  std::string meta, key, list;
+  kvs_log_id applied{};
+  const auto read = [&options](const auto& step) {
+    return options.salvages ? sdk::unless_damaged(step) : (step(), true);
+  };
+  read([&] { finish_interrupted_write(db); });
+  read([&] { db.get(kMetaKey, nullptr, &meta); });
+  read([&] { applied = applied_of(db); });
+  if (!read([&] { db.get(table_key(kOwnTable, kValueListKey, &key), nullptr, &list); }))
+    list = current_->values().infer_record(*db.iterate(nullptr));
   warn_of_many_files(host_, ValueWriter::count_files(list), options_.open_files_max);
   current_->values().open(list, options.salvages);
   attach(current_, applied, std::move(meta));

@@ -299,6 +299,35 @@ void ValueWriter::open(std::string_view record, bool salvages) {
   list_ = std::make_shared<ValueList>(std::move(list));
 }
 
+// The marker is the most common beginning of the values that lead to a body with a right checksum.
+std::string ValueWriter::infer_record(leveldb::Iterator& pairs) const {
+  ValueList list;
+  for (const auto& entry : std::filesystem::directory_iterator(dir_)) {
+    if (entry.path().extension() != kValueFileSuffix || entry.file_size() == 0) continue;
+    list.files[std::strtoull(entry.path().filename().c_str(), nullptr, 10)] =
+        std::make_shared<ValueFile>(entry.path(), waits_, entry.file_size());
+  }
+  if (list.files.empty()) return "";
+  std::map<std::string, uint64_t> votes;
+  for (pairs.SeekToFirst(); pairs.Valid(); pairs.Next()) {
+    const std::string_view stored(pairs.value().data(), pairs.value().size());
+    if (stored.size() < kMarkerBytes + kPositionBytes) continue;
+    list.marker = stored.substr(0, kMarkerBytes);
+    const Reference reference = list.parse(stored).value_or(Reference());
+    const auto file = list.files.find(reference.file);
+    if (file == list.files.end() || reference.stored_bytes == 0 ||
+        reference.stored_bytes > file->second->bytes())
+      continue;
+    std::string body(reference.stored_bytes, '\0');
+    if (sdk::unless_damaged([&] { list.read_stored(reference, body.data()); }))
+      ++votes[list.marker];
+  }
+  if (votes.empty()) throw damaged("the list of value files is lost");
+  list.marker =
+      std::ranges::max_element(votes, {}, [](const auto& one) { return one.second; })->first;
+  return list.sync();
+}
+
 std::string_view ValueWriter::add(std::string_view value, bool may_separate) {
   const bool looks_like_reference = !list_->marker.empty() && value.starts_with(list_->marker);
   if (!looks_like_reference && (!may_separate || value.size() < kSeparateBytesMin)) return value;

@@ -17,6 +17,7 @@
 
 #include <kvstore/sdk/file.hpp>
 
+#include <leveldb/iterator.h>
 #include <sys/uio.h>
 
 #include "options.hpp"
@@ -114,6 +115,8 @@ class ValueWriter {
   // record lists none.
   // With `salvages`, what is missing of a file becomes zeros, which fail the checksums.
   void open(std::string_view record, bool salvages);
+  // Replaces a lost record, for a salvage.  Throws CORRUPT if no reference shows the marker.
+  std::string infer_record(leveldb::Iterator& pairs) const;
   static uint64_t count_files(std::string_view record);
 
   // Changes only when a file is created, closed or dropped.

@@ -74,17 +74,6 @@ Held held(const kvs_hard_state& hard, const kvs_log_id& last) {
   return {last, hard.term, hard.voted_for};
 }
 
-// Returns false if the work has met damage.
-bool unless_damaged(const auto& work) {
-  try {
-    work();
-    return true;
-  } catch (const sdk::Error& error) {
-    if (error.code() != KVS_E_CORRUPT) throw;
-    return false;
-  }
-}
-
 // A read transaction that lasts for one call.
 class ReadScope {
  public:
@@ -201,7 +190,7 @@ template <typename Change>
 void Log::transact_and_sweep(uint64_t count_max, uint64_t base_index, const Change& change) {
   if (sweep_from_ > base_index) return writer_->transact(change);
   const uint64_t end = std::min(base_index + 1, sweep_from_ + count_max);
-  const bool is_swept = unless_damaged([&] {
+  const bool is_swept = sdk::unless_damaged([&] {
     writer_->transact([&] {
       change();
       delete_range_.bind(1, sweep_from_);
@@ -254,7 +243,7 @@ void Log::compact(const kvs_log_id& upto) {
   writer_->set_full_sync(false);
   transact_and_sweep(kSweepPerCompaction, upto.index, [&] { store_base(upto); });
   const uint64_t kept_bytes_max = garbage_share_.bytes_max(sdk::free_bytes(db_dir_));
-  unless_damaged([&] {
+  sdk::unless_damaged([&] {
     writer_->shrink(kShrinkPerCompaction, kept_bytes_max);
     if (size_of_file(db_dir_ + kLogFile + "-wal") > kept_bytes_max) writer_->checkpoint_truncate();
   });

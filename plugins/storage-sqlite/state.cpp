@@ -26,7 +26,7 @@ State::State(const sdk::StorageOptions& options)
     current_->dir().keep();
     generations_.set_current(current_->dir().number());
   }
-  applied_ = current_->mark().at;
+  if (!salvages_) applied_ = current_->mark().at;
 }
 
 std::shared_ptr<Generation> State::current() const {
@@ -90,8 +90,10 @@ View::View(State& state)
     : salvages_(state.salvages()),
       generation_(state.current()),
       lease_(generation_->readers().take(state.on_writer_thread() ? AtLimit::kExceed
-                                                                  : AtLimit::kFail)),
-      at_(lease_->begin()) {}
+                                                                  : AtLimit::kFail)) {
+  const auto begin = [this] { at_ = lease_->begin(); };
+  salvages_ ? void(sdk::unless_damaged(begin)) : begin();
+}
 
 View::~View() {
   lease_->end();

@@ -77,7 +77,7 @@ class View {
   // Order matters: the connection must return to its pool before the generation is destroyed.
   std::shared_ptr<Generation> generation_;
   StateReaderPool::Lease lease_;
-  kvs_log_id at_;
+  kvs_log_id at_{};
 };
 
 // An iterator over a view.  Not thread-safe.

@@ -5,6 +5,7 @@ Method: damages one kind of file of a stopped node, runs it with --salvage, and 
 import json
 import os
 import shutil
+import subprocess
 
 from damage import files_of
 from harness import MIB, Cluster, equal, wait_for
@@ -102,6 +103,25 @@ def test_a_damaged_block_costs_the_keys_in_it():
         said, missing = check_salvage(cluster, node, code=1)
         assert "small/150" in missing and len(missing) < 150, missing
         assert "lost in bad: any keys after 'small/" in said, said
+
+
+def test_no_single_block_costs_most_keys():
+    """Among them are those with the engine's own records."""
+    for engine, pattern, first, last in ("leveldb", "*.ldb", 0, -2000), ("sqlite", "state.db", 4096, 8192):
+        with Cluster(engine=engine) as cluster:
+            node = stopped_node(cluster)
+            node.restart()  # the newest records are in a table too
+            node.stop()
+            for path in node.data_dir.glob("replicas/bad.*/state/*/" + pattern):
+                intact = path.read_bytes()
+                for offset in range(len(intact))[first:last:2000]:
+                    path.write_bytes(intact[:offset] + bytes([intact[offset] ^ 1]) + intact[offset + 1:])
+                    file = cluster.dir / f"{path.name}.{offset}"
+                    done = subprocess.run([*map(str, node.command()), "--salvage", file, "--salvage-keyspace=bad"],
+                                          capture_output=True, check=False)
+                    saved = file.read_bytes() if file.exists() else b""
+                    assert sum(value in saved for value in SMALL.values()) > len(SMALL) / 2, (file, done)
+                path.write_bytes(intact)
 
 
 def test_a_keyspace_without_files_does_not_stop_the_others():

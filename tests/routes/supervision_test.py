@@ -2,13 +2,11 @@
 
 Method: real servers and the real client.
 """
-import base64
 import json
-import os
 import subprocess
 import time
 
-from harness import CLIENT, TIMEOUT, Cluster, Program, equal, wait_for
+from harness import CLIENT, TIMEOUT, Cluster, Program, wait_for
 
 
 def run(*command, code=0):

@@ -49,14 +49,14 @@ bool LostKeys::admits(const Command& command) {
   // The lease may have had only lost keys.
   if (std::holds_alternative<LeaseEnd>(command) && !gaps_.empty()) is_skewed_ = true;
   const Txn* txn = std::get_if<Txn>(&command);
-  return txn == nullptr || admits(*txn);
+  return txn == nullptr || admits_txn(*txn);
 }
 
-bool LostKeys::admits(const Txn& txn) {
+bool LostKeys::admits_txn(const Txn& txn) {
   const auto is_unsure = [this](const Compare& one) { return is_skewed_ || touches(one.range); };
   if (std::ranges::any_of(txn.compares, is_unsure)) return false;
   const auto is_admitted = [this](const Op& op) {
-    if (op.kind == Op::Kind::kTxn) return admits(op.nested.front());
+    if (op.kind == Op::Kind::kTxn) return admits_txn(op.nested.front());
     if (op.kind == Op::Kind::kGet || !touches(op.range)) return true;
     if (op.kind == Op::Kind::kPut) return (op.flags & kOpKeepsSomething) == 0;
     is_skewed_ = true;

@@ -21,7 +21,7 @@ class LostKeys {
   bool admits(const Command& command);
 
  private:
-  bool admits(const Txn& txn);
+  bool admits_txn(const Txn& txn);
   bool touches(const Range& range) const;
 
   std::vector<Gap> gaps_;

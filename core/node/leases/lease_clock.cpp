@@ -165,7 +165,8 @@ void LeaseClock::release(uint64_t id) {
 bool LeaseClock::renew(uint64_t id) {
   auto it = leases_.find(id);
   if (it == leases_.end() || it->second.ending) return false;
-  if (it->second.proposed || it->second.failures != 0) return false;
+  if (it->second.proposed) return false;
+  if (it->second.failures != 0) return false;
   it->second.deadline_ms = full_time(it->second.ttl_ms);
   return true;
 }

@@ -132,8 +132,16 @@ class ReplicaSalvage {
     OpenStore<plugin::StateStore> damaged;
     if (Status s = damaged.folder.open_damaged(options(), keys_, &damaged.store); !s.ok()) return s;
     const Result<std::unique_ptr<kv::View>> view = damaged.store.open_view();
-    const Result<kv::AppliedMark> mark = view ? (*view)->applied() : view.status();
-    if (!mark) return mark.status();
+    if (!view) return view.status();
+    const Result<kv::AppliedMark> found = (*view)->applied();
+    kv::AppliedMark mark = found ? *found : kv::AppliedMark();
+    if (mark.index == 0) {
+      log_.reset();
+      log_damage_ = corrupt("the state has lost its position in the log");
+      mark.term = mark.index = 1;
+    }
+    if (mark.meta.empty())
+      mark.meta = Membership::bootstrap({replica_.id, replica_.node_name, "unknown:0"}).encode();
     const auto on_loss = [this](const kv::Loss& loss) {
       lost_.add(loss);
       has_lost_data_ = has_lost_data_ || loss.kind != kv::Loss::Kind::kHistory;
@@ -141,7 +149,7 @@ class ReplicaSalvage {
       return Status();
     };
     return to->replace_all(
-        [&](const kv::PairSink& sink) { return kv::copy_intact(**view, sink, on_loss); }, *mark);
+        [&](const kv::PairSink& sink) { return kv::copy_intact(**view, sink, on_loss); }, mark);
   }
 
   // ---- The file

@@ -62,6 +62,17 @@ inline Error read_error(const std::string& path, int sys_errno) {
   return is_data_loss(sys_errno) ? Error(KVS_E_CORRUPT, error.what(), sys_errno) : error;
 }
 
+// Returns false if the work throws CORRUPT.
+bool unless_damaged(const auto& work) {
+  try {
+    work();
+    return true;
+  } catch (const Error& error) {
+    if (error.code() != KVS_E_CORRUPT) throw;
+    return false;
+  }
+}
+
 // Throws CORRUPT if the file certainly does not exist.
 inline void require_file(const std::string& path) {
   if (::access(path.c_str(), F_OK) != 0 && (errno == ENOENT || errno == ENOTDIR))
