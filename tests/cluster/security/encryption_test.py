@@ -100,7 +100,7 @@ def tampered(node, role, how):
     saved.rename(node.data_dir)
 
 
-def test_changed_data_stops_the_node():
+def test_changed_data_is_never_served():
     for log, state in ENGINES:
         with single(Key(), log, state) as cluster:
             node = cluster[0]
@@ -109,13 +109,16 @@ def test_changed_data_stops_the_node():
             node.stop()
             for how in ("flip", "swap"):
                 with tampered(node, "log", how):
-                    assert "encrypted log entry" in refusal(node)
+                    node.restart()  # the state has these entries
+                    assert "encrypted log entry" in node.log()
+                    equal(get(node, b"a"), [b"1"])
+                    node.stop()
                 with tampered(node, "state", how):
                     node.restart()
                     with contextlib.suppress(grpc.RpcError):
                         raise AssertionError(f"read {get(node, b'a')}")
-                    equal(node.wait_exit(), 1)
-                    assert "fails authentication" in (node.data_dir / "DAMAGED").read_text()
+                    wait_for("the report", lambda at=node: "fails authentication" in (at.data_dir / "SUSPECT").read_text())
+                    node.stop()
             tamper(node, "log", "none")
             tamper(node, "state", "none")
             node.restart()
@@ -148,6 +151,7 @@ def test_a_refused_start_changes_nothing():
         use_keys(node, None, key)
         assert "is set without encryption.key" in refusal(node, status=2)
         use_keys(node, key)
+        keyring.with_suffix(".spare").unlink()
         keyring.write_bytes(keyring.read_bytes()[:-1])
         refused(node, "keyring is damaged")
         keyring.unlink()
