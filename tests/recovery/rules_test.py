@@ -341,6 +341,20 @@ def test_one_emptied_member_is_built_again():
         check_readable(victim, SMALL, "events")
 
 
+def test_a_member_that_has_lost_all_stores_is_built_again():
+    with Cluster(3) as (victim, other, _):
+        create(other, "events")
+        fill(other, SMALL, "events")
+        await_agreement(victim, "events")
+        victim.stop()
+        for folder in "log", "state", "journal", "replicas":
+            shutil.rmtree(victim.data_dir / folder)
+        with under_writes(other, victim, "default", "events"):
+            victim.start()
+            await_log(victim, "this node is repaired")
+        check_readable(victim, SMALL, "events")
+
+
 # ---- Old images
 
 

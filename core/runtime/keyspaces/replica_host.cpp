@@ -49,6 +49,7 @@ Status ReplicaHost::claim(const ProcessOptions& options, const IdentityFile& nod
       !s.ok() && !is_damaged_store(s))
     return s;
   folders_ = std::move(files->folders);
+  if (Status s = node.former_id ? give_up_missing(files->record) : Status(); !s.ok()) return s;
   std::set<raft::NodeId> on_disk;
   for (const auto& [id, folder] : folders_) {
     on_disk.insert(id);

@@ -83,6 +83,7 @@ class ReplicaHost final : private HostingPort {
   Status check_may_replace(raft::NodeId replica, const std::string& folder, const Status& why);
   // Handles the outcome of a step in starting a replica.  The node goes on without a damaged one.
   Status omit_if_damaged(const Keyspace& keyspace, raft::NodeId replica, const Status& outcome);
+  Status give_up_missing(const HostingRecord& record);
   void review_quarantine();
   Status keep_unmerged(const Catalog& next);
   Status give_up_journal(const Status& why);

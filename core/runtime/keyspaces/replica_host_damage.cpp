@@ -50,6 +50,22 @@ Status ReplicaHost::omit_if_damaged(const Keyspace& keyspace, raft::NodeId repli
   return in_keyspace(keyspace.name, outcome);
 }
 
+// A missing folder usually waits for its disk.  During the repair of the node, it was lost together
+// with the stores of `default`.
+Status ReplicaHost::give_up_missing(const HostingRecord& record) {
+  for (const Keyspace& keyspace : record.catalog->keyspaces) {
+    const ReplicaInfo* own = keyspace.staying_on(options_.name);
+    if (own == nullptr || own->id > record.newest_created || folders_.contains(own->id) ||
+        keyspace.staying() < Keyspace::kReplicasToRebuildMin)
+      continue;
+    const std::string folder = options_for(keyspace, own->id).data_dir;
+    Status status = make_durable_directory(folder);
+    if (status.ok()) status = mark_damaged(folder, "its files were lost", /*may_repair=*/true);
+    if (!status.ok()) return status;
+  }
+  return Status();
+}
+
 bool ReplicaHost::is_damaged(raft::NodeId replica) const {
   return quarantine_.find(replica).has_value();
 }
@@ -109,7 +125,6 @@ Status ReplicaHost::give_up_journal(const Status& why) {
   const auto refuse = [&why](const Status& obstacle) {
     return corrupt(why.message() + "; " + obstacle.message());
   };
-  if (Status s = node_calls_.check_may_repair(); !s.ok()) return refuse(s);
   const HostingRecord& record = hosting_->record();
   std::vector<std::pair<raft::NodeId, std::string>> affected;
   for (const Keyspace& keyspace : record.catalog->keyspaces) {
@@ -127,6 +142,7 @@ Status ReplicaHost::give_up_journal(const Status& why) {
     }
   }
   for (const auto& [id, folder] : affected) {
+    if (Status s = node_calls_.check_may_repair(); !s.ok()) return refuse(s);
     if (!contain(id, folder, why, /*is_final=*/true)) return why;
   }
   if (Status s = SharedLog().replace(options_.replica, *keys_); !s.ok()) return s;
