@@ -1,0 +1,68 @@
+"""Loads that need much memory, and a cgroup in which a node must survive them."""
+import contextlib
+import json
+import os
+import socket
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from harness import MIB, TIMEOUT, wait_for
+
+LIMIT = 256 * MIB
+LARGE = bytes(900_000)
+
+
+@contextlib.contextmanager
+def cgroup(limit=LIMIT):
+    """Yields a wrapper for a command.  Skips the test if this process cannot make cgroups."""
+    lines = [line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines()]
+    own = {controllers: path for _, controllers, path in lines}
+    top, file = ("/memory" + own["memory"], "memory.limit_in_bytes") if "memory" in own else (own[""], "memory.max")
+    folder = Path(f"/sys/fs/cgroup{top}/kvs-{os.getpid()}-{time.time_ns()}")
+    with contextlib.ExitStack() as cleanup:
+        try:
+            folder.mkdir()
+            cleanup.callback(wait_for, "the cgroup to be empty", lambda: folder.rmdir() is None)
+            (folder / file).write_text(str(limit))
+        except OSError:
+            print("skipped: cannot make a memory cgroup")
+            sys.exit(77)
+        yield ["sh", "-ec", f'echo $$ > {folder}/cgroup.procs; exec "$@"', "-"]
+
+
+def confine(node, wrapper):
+    command = node.command
+    node.command = lambda: [*wrapper, *command()]
+    node.settings["checked"] = False
+
+
+@contextlib.contextmanager
+def stalled(node, count, path, accept="*/*"):
+    """Sends requests, and never reads the responses."""
+    with contextlib.ExitStack() as sockets:
+        for _ in range(count):
+            connection = sockets.enter_context(socket.socket())
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+            connection.connect(("127.0.0.1", node.http_port))
+            connection.sendall(f"GET /api/v1{path} HTTP/1.1\r\nHost: localhost\r\nAccept: {accept}\r\n\r\n".encode())
+        yield
+
+
+def insist(node, method, path, body=None):
+    """Repeats a request while the node slows its clients."""
+    def attempt():
+        node.check_running()
+        status, text = node.http(method, "/api/v1" + path, body, {"Content-Type": "application/json"} if method == "POST" else None)
+        assert status in (200, 201, 429, 503), (status, text)
+        return status < 300 and (method != "POST" or not json.loads(text).get("failed")) and text
+    return wait_for(f"{method} {path}", attempt, 4 * TIMEOUT)
+
+
+def load_small_keys(node, count):
+    def send(first):
+        operations = ",".join(f'{{"op":"put","key":"k/{i:08}","text":"v"}}' for i in range(first, first + 1000))
+        insist(node, "POST", "/batch", f'{{"operations":[{operations}]}}')
+    with ThreadPoolExecutor(16) as pool:
+        list(pool.map(send, range(0, count, 1000)))
