@@ -15,7 +15,8 @@ add_library(kvstore_client STATIC
 target_include_directories(kvstore_client
   PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include>
   PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/lib
-          $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/core/sdk/include>)  # host_addresses.hpp and text/ only
+          $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/core/sdk/include>  # host_addresses.hpp and text/ only
+          $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/core>)  # base/x509_rules.hpp only
 # Users of the installed library need Poco and OpenSSL to link, but no JSON headers.
 target_link_libraries(kvstore_client
   PRIVATE Poco::Net Poco::Foundation OpenSSL::SSL $<BUILD_INTERFACE:nlohmann_json::nlohmann_json>
@@ -53,7 +54,8 @@ target_link_libraries(kvstore_client_cli
   PUBLIC kvstore_client kvstore_client_bench PRIVATE kvstore_commit CLI11::CLI11 fmt::fmt nlohmann_json::nlohmann_json)
 # Needed for snapshot files, their keys, and audit files.  No other part of the core is linked.
 target_link_libraries(kvstore_client_cli PRIVATE kvstore_client_backup_agent kvstore_client_etcd kvstore_client_restore
-  kvstore_client_mirror kvstore_client_cert kvstore_data_dir kvstore_wire kvstore_seal kvstore_secret_file OpenSSL::Crypto)
+  kvstore_client_mirror kvstore_client_cert kvstore_data_dir kvstore_wire kvstore_seal kvstore_secret_file
+  kvstore_flag_values OpenSSL::Crypto)
 kvs_warnings(kvstore_client_cli)
 kvs_optimise_lightly(kvstore_client_cli)
 kvs_precompile(kvstore_client_cli json)

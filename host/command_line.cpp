@@ -9,6 +9,7 @@
 
 #include <CLI/CLI.hpp>
 
+#include "host/flag_values.hpp"
 #include "host/json_check.hpp"
 #include "host/lost_settings.hpp"
 #include "host/user_path.hpp"
@@ -221,7 +222,11 @@ Result<uint16_t> parse_port(const Setting& setting) {
 }
 
 Status apply_sets(const Settings& settings, Origin origin, ConfigBuilder* builder) {
-  for (const Setting& one : settings.assignments()) {
+  constexpr size_t kAssignmentsMax = 256;  // each one checks the whole configuration
+  const std::vector<Setting> all = settings.assignments();
+  if (all.size() > kAssignmentsMax)
+    return invalid("--set and KVSTORE_SET have more than 256 settings: use --config");
+  for (const Setting& one : all) {
     if (one.origin != origin) continue;
     size_t equals = one.value.find('=');
     if (equals == 0 || equals == one.value.npos) {
@@ -292,6 +297,8 @@ Result<Action> chosen_action(const Settings& settings) {
   for (const auto& [s, action] : actions) {
     Result<bool> on = is_on(settings, s);
     if (!on) return on.status();
+    if (*on && settings.find(flag("--salvage"), Origin::kFlag))
+      return invalid(std::string(s.name) + " cannot be combined with --salvage");
     if (*on) return action;
   }
   return settings.find(flag("--salvage")) ? Action::kSalvage : Action::kRun;
@@ -394,11 +401,11 @@ Result<CommandLine> parse_after_presets(const std::vector<Preset>& presets,
   app.set_version_flag("--version", "kvstore-server " + version);
   app.set_help_flag("--help,-h", "Print this help, then exit");
   declare(app);
-  // CLI11 expects the arguments in reverse order.
-  std::vector<std::string> reversed(arguments.rbegin(),
-                                    arguments.rend() - (arguments.empty() ? 0 : 1));
+  std::vector<std::string> words(arguments.begin() + (arguments.empty() ? 0 : 1), arguments.end());
   try {
-    app.parse(reversed);
+    check_flag_values(app, &words);
+    std::ranges::reverse(words);  // as CLI11 expects
+    app.parse(words);
   } catch (const CLI::CallForHelp&) {
     return CommandLine{Action::kExit, {}, app.help(), {}};
   } catch (const CLI::CallForVersion&) {

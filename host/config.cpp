@@ -18,6 +18,7 @@
 #include "host/config_values.hpp"
 #include "host/json_check.hpp"
 #include "host/lost_settings.hpp"
+#include "host/memory_budget.hpp"
 
 namespace kvstore::host {
 
@@ -357,6 +358,8 @@ Status ConfigBuilder::add_text(const std::string& source, std::string_view json)
 Status ConfigBuilder::set(const std::string& source, const std::string& path,
                           std::string_view value) {
   if (!sdk::is_utf8(path) || !sdk::is_utf8(value)) return bad(source, "is not valid UTF-8");
+  if (std::ranges::count(path, '.') >= 64)
+    return bad(source.substr(0, 64), "the path has more than 64 parts");
   const Assignment assignment{source, path, std::string(value)};
   const Status single = report_lost(
       source, swallowed_keys(path, assignment.value), "the value swallows the setting of ",
@@ -402,6 +405,28 @@ Status ConfigBuilder::set_grpc_port(const std::string& source, uint16_t port) {
   return set(source, "apis", apis.dump());
 }
 
+uint64_t LimitsConfig::memory_budget_bytes() const {
+  return memory_bytes != 0 ? memory_bytes : memory_limit_bytes();
+}
+
+namespace {
+
+void fit_to_memory(Json* document) {
+  const Config given = read_config(*document);
+  const uint64_t budget_bytes = given.limits.memory_budget_bytes();
+  for (const std::string section : {"raft", "limits"}) {
+    // Each queue of Raft must hold one message.
+    const uint64_t least = section == "raft" ? given.raft.append_message_bytes_max : 0;
+    for (const auto& [key, setting] :
+         schema().json()["properties"][section]["properties"].items()) {
+      if (const auto lowered = lowered_default(setting, setting["default"], budget_bytes))
+        (*document)[section].emplace(key, std::max(*lowered, least));
+    }
+  }
+}
+
+}  // namespace
+
 Result<Config> ConfigBuilder::finish(const std::string& program_dir) const {
   if (!document_->json.contains("node_id")) {
     return Status(Code::kInvalid,
@@ -422,6 +447,7 @@ Result<Config> ConfigBuilder::finish(const std::string& program_dir) const {
     if (Status s = check_replacement(replacement, document_->json, &warnings); !s.ok()) return s;
   }
   if (Status status = expand_paths("", &merged, &warnings); !status.ok()) return status;
+  fit_to_memory(&merged);
   Config config = read_config(merged);
   config.warnings = std::move(warnings);
   config.history.is_keep_named = merged.value("history", Json::object()).contains("keep");

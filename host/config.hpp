@@ -95,7 +95,11 @@ struct LimitsConfig {
   uint64_t forwarded_bytes_max = 256 << 20;
   uint64_t disk_reserve_bytes = 256 << 20;
   uint64_t quota_bytes = 0;
+  uint64_t memory_bytes = 0;
   uint64_t keyspace_cache_percent = 10;
+
+  // Returns memory_bytes, or the limit of this process if that is 0.
+  uint64_t memory_budget_bytes() const;
 };
 
 struct SnapshotConfig {

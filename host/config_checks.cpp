@@ -58,7 +58,7 @@ Status check_reachable(const Config& c) {
 }
 
 Status check_initial_members(const std::vector<std::string>& list) {
-  std::set<std::string> names;
+  std::set<std::string> names, addresses;
   for (size_t i = 0; i < list.size(); ++i) {
     const std::string pointer = "/initial_members/" + std::to_string(i);
     const size_t equals = list[i].find('=');
@@ -72,6 +72,8 @@ Status check_initial_members(const std::vector<std::string>& list) {
                  '"' + list[i].substr(0, equals) + "\" is listed twice; remove one of them");
     }
     if (Status s = check_advertised(pointer, list[i].substr(equals + 1)); !s.ok()) return s;
+    if (!addresses.insert(list[i].substr(equals + 1)).second)
+      return bad(pointer, '"' + list[i] + "\" has the address of another member");
   }
   return Status();
 }

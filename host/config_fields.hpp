@@ -56,7 +56,7 @@ KVS_CONFIG_FIELDS(for_each_key, LimitsConfig, request_timeout_ms, key_bytes_max,
                   txn_operations_max, txn_bytes_max, proposals_max, proposal_bytes_max, reads_max,
                   readers_max, reader_age_ms_max, uploads_max, upload_idle_ms, watches_max,
                   watch_lag_bytes_max, forwarded_requests_max, forwarded_bytes_max,
-                  disk_reserve_bytes, quota_bytes, keyspace_cache_percent)
+                  disk_reserve_bytes, quota_bytes, memory_bytes, keyspace_cache_percent)
 
 KVS_CONFIG_FIELDS(for_each_key, SnapshotConfig, hold_ms, chunk_timeout_ms, finish_timeout_ms,
                   downloads_max, download_idle_ms)

@@ -225,7 +225,8 @@ Status JsonSchema::check(const Json& value, const std::string& root) const {
 
 Result<Json> parse_json(std::string_view text, std::string_view subject) {
   std::string error;
-  std::optional<Json> document = sdk::read_json<Json>(text, subject, &error);
+  std::optional<Json> document =
+      sdk::read_json<Json>(text, subject, &error, {.elements_max = 65536});
   if (!document) return invalid(error);
   return std::move(*document);
 }

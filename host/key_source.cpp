@@ -1,93 +1,33 @@
 #include "host/key_source.hpp"
 
-#include <cerrno>
-#include <csignal>
+#include <array>
 #include <cstdlib>
 #include <cstring>
 #include <iterator>
 #include <sstream>
-#include <thread>
 #include <vector>
 
-#include <fcntl.h>
-#include <fmt/core.h>
-#include <spawn.h>
-#include <sys/wait.h>
-#include <unistd.h>
+#include <kvstore/sdk/text/base64.hpp>
 
+#include <fmt/core.h>
+
+#include "host/child_program.hpp"
 #include "host/config_fields.hpp"
 #include "host/secret_file.hpp"
 
 namespace kvstore::host {
 namespace {
 
-// Starts a program in its own process group, with `out` as its standard output.  Returns an errno.
-int spawn_command(std::vector<std::string> words, int out, pid_t* pid) {
-  std::vector<char*> arguments;
-  for (std::string& word : words) arguments.push_back(word.data());
-  arguments.push_back(nullptr);
-  posix_spawn_file_actions_t actions;
-  posix_spawn_file_actions_init(&actions);
-  posix_spawn_file_actions_adddup2(&actions, out, STDOUT_FILENO);
-  posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-  posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
-  posix_spawnattr_t attributes;
-  posix_spawnattr_init(&attributes);
-  sigset_t all;
-  sigfillset(&all);
-  posix_spawnattr_setsigdefault(&attributes, &all);
-  posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGDEF);
-  const int error =
-      posix_spawn(pid, arguments[0], &actions, &attributes, arguments.data(), environ);
-  posix_spawnattr_destroy(&attributes);
-  posix_spawn_file_actions_destroy(&actions);
-  return error;
-}
-
-// Waits until the program has exited successfully.  Kills it at the time limit.
-Status wait_for_command(pid_t pid, std::chrono::milliseconds timeout, const std::string& program) {
-  const auto deadline = std::chrono::steady_clock::now() + timeout;
-  int status = 0;
-  for (pid_t ended = 0; ended != pid; ended = ::waitpid(pid, &status, WNOHANG)) {
-    if (ended < 0) {
-      return {Code::kIo, fmt::format("cannot wait for {}: {}", program, std::strerror(errno))};
-    }
-    if (std::chrono::steady_clock::now() >= deadline) {
-      ::kill(-pid, SIGKILL);
-      ::waitpid(pid, nullptr, 0);
-      return {Code::kTimeout, fmt::format("{} did not print a key and exit within {} ms", program,
-                                          timeout.count())};
-    }
-    std::this_thread::sleep_for(std::chrono::milliseconds(2));
-  }
-  if (WIFSIGNALED(status)) {
-    return invalid(fmt::format("{} was killed by signal {}", program, WTERMSIG(status)));
-  }
-  if (WEXITSTATUS(status) == 0) return Status();
-  return invalid(fmt::format("{} failed with exit status {}", program, WEXITSTATUS(status)));
-}
-
-// The output waits in the pipe until the program has exited.  The pipe therefore limits its size.
 Result<seal::KeyPtr> from_command(const std::string& line, std::chrono::milliseconds timeout) {
   std::istringstream stream(line);
   const std::vector<std::string> words(std::istream_iterator<std::string>(stream), {});
-  const std::string& program = words.front();
-  int ends[2] = {-1, -1};
-  pid_t pid = 0;
-  const int error = ::pipe2(ends, O_CLOEXEC) == 0 ? spawn_command(words, ends[1], &pid) : errno;
-  ::close(ends[1]);
-  const Status status =
-      error == 0 ? wait_for_command(pid, timeout, program)
-                 : invalid(fmt::format("cannot run {}: {}", program, std::strerror(error)));
-  // A child of the program may keep the pipe open.
-  ::fcntl(ends[0], F_SETFL, O_NONBLOCK);
-  char text[256];
-  const ssize_t size = status.ok() ? ::read(ends[0], text, sizeof text) : 0;
-  ::close(ends[0]);
-  if (!status.ok()) return status;
-  Result<seal::KeyPtr> key = seal::Key::parse({text, size > 0 ? static_cast<size_t>(size) : 0},
-                                              "the output of " + program);
-  ::explicit_bzero(text, sizeof text);
+  std::array<char, 256> buffer{};
+  std::span<char> text = buffer;
+  const Status status = ChildProgram{words, timeout}.run(&text);
+  Result<seal::KeyPtr> key =
+      status.ok() ? seal::Key::parse({text.data(), text.size()}, "the output of " + words.front())
+                  : status;
+  ::explicit_bzero(buffer.data(), buffer.size());
   return key;
 }
 
@@ -131,6 +71,18 @@ Result<seal::KeyPtr> KeySources::load(const std::string& source) {
   const Result<Secret> text = read_secret_file(name);
   if (!text) return text.status();
   return seal::Key::parse(text->view(), name);
+}
+
+std::vector<Secret> KeySources::erased_variables() const {
+  std::vector<Secret> variables;
+  for (const auto& [name, key] : environment_) {
+    std::string text = name + '=';
+    text.reserve(text.size() + sdk::base64_length(key->bytes().size()));  // leaves no other copy
+    sdk::base64_append(key->bytes(), &text);
+    variables.emplace_back(std::string_view(text.c_str(), text.size() + 1));
+    ::explicit_bzero(text.data(), text.size());
+  }
+  return variables;
 }
 
 Result<seal::KeyPtr> KeySources::from_environment(const std::string& name) {

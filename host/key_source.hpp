@@ -4,9 +4,11 @@
 #include <chrono>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "base/status.hpp"
 #include "host/config.hpp"
+#include "host/secret_file.hpp"
 #include "seal/cipher.hpp"
 
 namespace kvstore::host {
@@ -27,6 +29,8 @@ class KeySources {
   // An environment variable is overwritten when it is first read, and its key is kept for later
   // calls.  A command runs without a shell, and its arguments are separated by spaces.
   Result<seal::KeyPtr> load(const std::string& source);
+  // Returns "NAME=KEY" and a NUL for each variable that load() has overwritten.
+  std::vector<Secret> erased_variables() const;
 
  private:
   Result<seal::KeyPtr> from_environment(const std::string& name);

@@ -9,6 +9,7 @@
 #include "host/config_values.hpp"
 #include "host/json_check.hpp"
 #include "host/loader.hpp"
+#include "host/memory_budget.hpp"
 #include "host/secret_options.hpp"
 
 namespace kvstore::host {
@@ -189,8 +190,8 @@ Result<std::vector<PluginOptions>> plugin_options(Config* config, Loader* loader
   return all;
 }
 
-void add_compatibility_defaults(Config* config, Loader* loader) {
-  if (config->compatibility == "none") return;
+void adapt_defaults(Config* config, Loader* loader) {
+  const uint64_t budget_bytes = config->limits.memory_budget_bytes();
   const Result<std::vector<PluginOptions>> all = plugin_options(config, loader);
   if (!all) return;  // the caller reports this when it loads the plugin
   for (const PluginOptions& plugin : *all) {
@@ -199,6 +200,9 @@ void add_compatibility_defaults(Config* config, Loader* loader) {
       const auto defaults = option.find("x-compatibility");
       if (defaults != option.end() && defaults->contains(config->compatibility))
         options.emplace(name, defaults->at(config->compatibility));
+      if (const auto lowered =
+              lowered_default(option, default_of(option, plugin.name), budget_bytes))
+        options.emplace(name, *lowered);
     });
     *plugin.options_json = options.dump();
   }

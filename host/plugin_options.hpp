@@ -2,9 +2,10 @@
 //
 // An option with "writeOnly": true is secret.
 //
-// The host supports three optional keywords in addition to JSON Schema:
+// The host supports four optional keywords in addition to JSON Schema:
 //   "x-defaults": {"log": 8, "state": 64}   per-role defaults
 //   "x-compatibility": {"etcd": true}       defaults by the key `compatibility`
+//   "x-memory-divisor": 32                  the default is at most 1/32 of the node's memory
 //   "x-descriptors": 2                      each unit of this limit may use two file descriptors;
 //                                           0: none, but it is lowered in proportion to the others
 #pragma once
@@ -34,8 +35,9 @@ Result<std::vector<PluginOptions>> plugin_options(Config* config, Loader* loader
 // Replaces durations and sizes with a unit, such as "30s", with the numbers that plugins expect.
 Status read_option_units(Config* config, Loader* loader);
 
-// Sets the options that have another default in the configured `compatibility`.
-void add_compatibility_defaults(Config* config, Loader* loader);
+// Sets the options that have another default in the configured `compatibility`, or with the node's
+// memory.
+void adapt_defaults(Config* config, Loader* loader);
 
 // Fills in the default for every option that is not set.
 void add_defaults(const std::vector<PluginOptions>& all);

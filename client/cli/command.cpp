@@ -46,6 +46,10 @@ CLI::App& add_group(CLI::App& app, const std::string& name, const std::string& d
   return *app.add_subcommand(name, description)->fallthrough()->require_subcommand(1);
 }
 
+bool is_typed(const CLI::App& app, const std::string& flag) {
+  return std::ranges::count(app.parse_order(), app.get_option(flag)) != 0;
+}
+
 void require(bool condition, const std::string& message) {
   if (!condition) throw CLI::ValidationError(message);
 }
@@ -95,6 +99,10 @@ std::string check_lease_id_or_zero(const std::string& text) {
   return text == "0" ? "" : check_lease_id(text);
 }
 
+std::string check_key(const std::string& text) {
+  return text.empty() ? "the key is empty" : "";
+}
+
 std::string check_keyspace_name(const std::string& text) {
   if (sdk::is_keyspace_name(text)) return "";
   return "'" + escape(text) + "' is not the name of a keyspace: " + sdk::kKeyspaceNameRule;
@@ -114,7 +122,6 @@ void add_auth_name(CLI::App& app, const std::string& name, std::string& target,
 
 CLI::Option* add_restore_target(CLI::App& app, Options& options) {
   app.callback([&options] {
-    require(!options.data_dir.empty(), "--data-dir is empty");
     if (options.as_keyspace.empty()) return;
     require(options.as_keyspace != "default",
             "only a new cluster can restore the keyspace 'default'");
@@ -164,8 +171,7 @@ void check_read_options(const client::ReadOptions& read) {
 
 void add_key_or_prefix(CLI::App& app, Options& options, const std::string& prefix_help) {
   // An unset shell variable must not select all keys.
-  const auto check = [](const std::string& key) { return key.empty() ? "the key is empty" : ""; };
-  CLI::Option* key = app.add_option("KEY", options.key, "The key")->check(check)->type_name("");
+  CLI::Option* key = app.add_option("KEY", options.key, "The key")->check(check_key)->type_name("");
   app.add_option("--prefix", options.prefix, prefix_help)->excludes(key);
 }
 

@@ -28,6 +28,9 @@ CLI::App& add_command(CLI::App& parent, Options& options, const std::string& nam
 // Adds a parent for related commands, such as "lease".
 CLI::App& add_group(CLI::App& app, const std::string& name, const std::string& description);
 
+// Unlike CLI::App::count(), this ignores the flag's variable.
+bool is_typed(const CLI::App& app, const std::string& flag);
+
 // These end parsing with a usage error.  Call them only from the parser's callbacks.
 void require(bool condition, const std::string& message);
 [[noreturn]] void reject(const std::string& option, const std::string& value,
@@ -42,6 +45,7 @@ uint64_t require_time(const std::string& option, const std::string& text);
 std::string check_whole_number(const std::string& text);
 std::string check_lease_id(const std::string& text);
 std::string check_lease_id_or_zero(const std::string& text);
+std::string check_key(const std::string& text);
 std::string check_keyspace_name(const std::string& text);
 std::string check_auth_name(const std::string& text);
 

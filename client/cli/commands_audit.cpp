@@ -44,6 +44,8 @@ uint64_t number(const Json& object, const std::string& name) {
 
 // ---- reading
 
+constexpr size_t kLineBytesMax = 4 << 20;
+
 struct Source {
   std::string path;
   std::ifstream in;
@@ -53,9 +55,18 @@ struct Source {
   Json record;
   std::tuple<std::string, std::string, uint64_t> order;  // time, node, sequence number
 
+  // A longer line fails the stream, which then has not reached its end.
+  bool read_line() {
+    static std::vector<char> buffer(kLineBytesMax + 1);
+    in.getline(buffer.data(), std::ssize(buffer));
+    const auto bytes = static_cast<size_t>(in.gcount());
+    line.assign(buffer.data(), bytes - (in.good() ? 1 : 0));
+    return !in.fail();
+  }
+
   // Reads the next record.  Returns false at the end.  Reports and skips other lines.
   bool next(std::ostream& err) {
-    while (std::getline(in, line)) {
+    while (read_line()) {
       if (++line_number == 1) encoding = sdk::explain_encoding(line);
       if (!encoding.empty()) return false;
       record = sdk::parse_json<Json>(line);
@@ -244,7 +255,10 @@ class Report {
 
 int run_audit(const Options& options, client::Client&, Io& io) {
   const auto fail_to_read = [&](const Source& source) {
-    return fail_locally(options, io, "cannot read " + source.path + ": " + std::strerror(errno));
+    const bool is_long = source.line.size() == kLineBytesMax;
+    return fail_locally(options, io,
+                        "cannot read " + source.path + ": " +
+                            (is_long ? "a line is longer than 4 MiB" : std::strerror(errno)));
   };
   std::list<Source> sources;
   for (const std::string& path : options.audit.files) {
@@ -305,6 +319,13 @@ void add_audit_command(CLI::App& app, Options& options) {
   audit::add_time(command, "--until", filter.until, "Only before this time");
   command.add_flag("--denied", filter.denied,
                    "Only requests that were refused, or would be if auth were on");
+  command.callback([&options, &filter, &app] {
+    require(filter.until.empty() || filter.since <= filter.until, "--since is after --until");
+    // Before the command, these are the global options.
+    if (is_typed(app, "--keyspace") && !filter.keyspace) filter.keyspace = options.keyspace;
+    if (is_typed(app, "--user") && !filter.user) filter.user = options.security.user;
+    options.security.user.clear();
+  });
 }
 
 }  // namespace kvstore::cli

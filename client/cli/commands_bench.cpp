@@ -90,6 +90,11 @@ client::Result<Config> bench_config(const Options& options, client::Client& clie
     config.servers.push_back(std::move(*endpoint));
   }
   config.keyspace = options.keyspace;
+  // The 404 of a missing keyspace would count as a get of a missing key.
+  if (!config.keyspace.empty()) {
+    const auto found = client.get(config.prefix + '0');
+    if (!found && found.error().code == "keyspace_not_found") return found.error();
+  }
   // The servers might belong to different clusters, so pin one.
   config.cluster = options.cluster;
   if (config.cluster.empty() && config.servers.size() > 1) {
@@ -180,6 +185,7 @@ void parse_value_bytes(const std::string& text, Config* config) {
 void parse_mix(const std::string& text, Config* config) {
   config->percent = {};
   uint32_t sum = 0;
+  std::set<std::string_view> named;
   bool good = true;
   for (size_t begin = 0; begin <= text.size() && good;) {
     const size_t comma = std::min(text.find(',', begin), text.size());
@@ -192,7 +198,7 @@ void parse_mix(const std::string& text, Config* config) {
     good = name != bench::kOperationNames.end() && percent && *percent <= 100;
     if (good) {
       auto& slot = config->percent[static_cast<size_t>(name - bench::kOperationNames.begin())];
-      good = slot == 0;
+      good = named.insert(*name).second;
       slot = *percent;
       sum += *percent;
     }
@@ -276,7 +282,9 @@ void add_bench_command(CLI::App& app, Options& options) {
   bench.footer(
       "--timeout applies to each request and to connecting.  Ctrl-C stops the test and prints the "
       "results.");
-  bench.callback([&config = options.bench] {
+  bench.callback([&config = options.bench, &bench] {
+    require(bench.count("--theta") == 0 || config.distribution == bench::Distribution::kZipfian,
+            "--theta needs --distribution zipfian");
     require(config.batch <= config.keys, "--batch must not exceed --keys");
     require(config.prefix.size() <= 1024, "--prefix is longer than 1024 bytes");
   });

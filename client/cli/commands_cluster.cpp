@@ -1,7 +1,10 @@
 // cluster-status, health, member, transfer-leader, compact, metrics.
 #include <algorithm>
+#include <map>
 
 #include <kvstore/sdk/text/json.hpp>
+
+#include <fmt/format.h>
 
 #include "command.hpp"
 #include "display.hpp"
@@ -27,7 +30,24 @@ std::string engine_of(const client::Member& member) {
   return log + "+" + state;
 }
 
-void print_members(const client::ClusterStatus& status, Io& io) {
+// The names of the members that fail a health check, by its name and message.
+using FailedChecks = std::map<std::string, std::vector<std::string>>;
+
+FailedChecks failed_checks(const client::ClusterStatus& status) {
+  FailedChecks failed;
+  Json document = sdk::parse_json<Json>(status.json);
+  for (Json& member : document["members"]) {
+    for (auto& [name, check] : member["health"]["checks"].items()) {
+      if (!check["message"].is_string() || !member["node_id"].is_string()) continue;
+      const auto message = check["message"].get<std::string>();
+      if (message != status.problem && member["problem"] != message)
+        failed[name + ": " + message].push_back(member["node_id"].get<std::string>());
+    }
+  }
+  return failed;
+}
+
+void print_members(const client::ClusterStatus& status, const FailedChecks& failed, Io& io) {
   const bool has_zones = std::ranges::any_of(
       status.members, [](const client::Member& member) { return !member.zone.empty(); });
   std::vector<std::string> titles{"NAME",  "ROLE",  "ADDRESS", "ENGINE",
@@ -35,10 +55,14 @@ void print_members(const client::ClusterStatus& status, Io& io) {
   if (has_zones) titles.emplace_back("ZONE");
   Table table(std::move(titles));
   for (const client::Member& member : status.members) {
-    const Cell health = !member.reported         ? Cell{"-"}
-                        : !member.healthy        ? Cell{"down", Colour::kBad}
-                        : member.problem.empty() ? Cell{"ok", Colour::kGood}
-                                                 : Cell{"degraded", Colour::kBad};
+    const bool is_well =
+        member.problem.empty() && std::ranges::none_of(failed, [&](const auto& one) {
+          return std::ranges::count(one.second, member.node_id) != 0;
+        });
+    const Cell health = !member.reported  ? Cell{"-"}
+                        : !member.healthy ? Cell{"down", Colour::kBad}
+                        : is_well         ? Cell{"ok", Colour::kGood}
+                                          : Cell{"degraded", Colour::kBad};
     const std::string role = member.is_leader ? "leader" : escape(member.role);
     const bool has_state = !member.state.empty() && !member.is_leader;
     const bool has_log = member.reported && member.role != "host";
@@ -59,6 +83,8 @@ void print_members(const client::ClusterStatus& status, Io& io) {
     if (member.problem.empty()) continue;
     io.out << escape(member.node_id) << ": " << escape(member.problem) << '\n';
   }
+  for (const auto& [check, names] : failed)
+    io.out << escape(fmt::format("{}: {}", fmt::join(names, ", "), check)) << '\n';
 }
 
 int print_added(const Options& options, const client::AddResult& added, bool learner, Io& io) {
@@ -86,15 +112,19 @@ std::vector<std::string> keyspace_problems(const client::ClusterStatus& status,
   const auto list = client.list_keyspaces();
   if (!list) return {unknown + list.error().message};
   std::vector<std::string> problems;
+  const bool has_backups = std::ranges::any_of(
+      list->keyspaces, [](const client::Keyspace& one) { return one.backup_time_ms > 0U; });
   for (const client::Keyspace& keyspace : list->keyspaces) {
     if (std::string problem = problem_of(keyspace); !problem.empty())
       problems.push_back(std::move(problem));
+    if (has_backups && keyspace.backup_time_ms == 0U)
+      problems.push_back("'" + keyspace.name + "' has no backup, while other keyspaces have one");
   }
   return problems;
 }
 
 int run_cluster_status(const Options& options, client::Client& client, Io& io) {
-  const auto status = client.status();
+  const auto status = client.status(/*with_health=*/true);
   if (!status) return fail(options, io, status.error());
   Json document = sdk::parse_json<Json>(status->json);
   std::vector<std::string> problems;
@@ -116,7 +146,7 @@ int run_cluster_status(const Options& options, client::Client& client, Io& io) {
                         std::to_string(status->applied_index));
   line("revision ", std::to_string(status->revision));
   io.out << '\n';
-  print_members(*status, io);
+  print_members(*status, failed_checks(*status), io);
   if (!status->problem.empty()) {
     if (std::ranges::count(status->members, status->problem, &client::Member::problem) == 0)
       io.err << escape(status->problem) << '\n';
@@ -178,7 +208,7 @@ int run_member_list(const Options& options, client::Client& client, Io& io) {
                  status->node_id + " knows no members: " + status->problem});
   }
   if (options.format == Format::kTable) {
-    print_members(*status, io);
+    print_members(*status, {}, io);
     return kExitDone;
   }
   const Json document = sdk::parse_json<Json>(status->json);
@@ -240,8 +270,8 @@ void add_cluster_commands(CLI::App& app, Options& options) {
   add.add_option("ADDRESS", options.address, "The node's Raft address, HOST:PORT")
       ->required()
       ->type_name("");
-  CLI::Option* learner =
-      add.add_flag("--learner", options.learner, "Keep the node as a non-voting learner");
+  CLI::Option* learner = add.add_flag("--learner", options.learner,
+                                      "Keep the node as a non-voting learner; a voter is demoted");
   add.add_flag("--host-only", options.host_only, "The node hosts only other keyspaces than default")
       ->excludes(learner);
   CLI::App& remove =

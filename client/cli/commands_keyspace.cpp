@@ -125,6 +125,11 @@ int run_keyspace_update(const Options& options, client::Client& client, Io& io) 
                       "keyspace " + wanted.name + " updated");
 }
 
+std::string exact_duration(uint64_t ms, bool is_for_people) {
+  if (ms % 1000 != 0) return fmt::format("{} ms", ms);
+  return is_for_people && ms % 60'000 == 0 ? seconds_text(ms) : fmt::format("{} s", ms / 1000);
+}
+
 int run_keyspace_get(const Options& options, client::Client& client, Io& io) {
   const auto found = client.get_keyspace(options.keyspaces.keyspace.name);
   if (!found) return fail(options, io, found.error());
@@ -137,7 +142,7 @@ int run_keyspace_get(const Options& options, client::Client& client, Io& io) {
     const auto ms = static_cast<uint64_t>(*settings.history_keep_time / 1ms);
     io.out << fmt::format(": {} revisions or {}, at most {}",
                           settings.history_keep_revisions.value_or(0),
-                          io.out_is_terminal ? seconds_text(ms) : fmt::format("{} s", ms / 1000),
+                          exact_duration(ms, io.out_is_terminal),
                           format_bytes(settings.history_bytes_max.value_or(0)));
   }
   io.out << '\n';
@@ -261,8 +266,12 @@ void add_keyspace_commands(CLI::App& app, Options& options) {
   add_node(create, "--restore-on", given.keyspace.restore_on,
            "Start from the backup that a restore command with --as-keyspace has put on this node")
       ->type_name("NODE");
-  add_settings(with_wait(add("update", run_keyspace_update, "Change the settings that are given")),
-               given.keyspace.settings);
+  CLI::App& update = add("update", run_keyspace_update, "Change the settings that are given");
+  add_settings(with_wait(update), given.keyspace.settings);
+  update.callback([&update] {
+    require(update.count_all() > 2 + update.count("--wait") + update.count("--give-up-after"),
+            "name a setting to change, such as --replicas or --bytes-max");
+  });
   add("get", run_keyspace_get, "Show a keyspace and its settings");
   add_command(group, options, "list", run_keyspace_list, "List the keyspaces and their replicas");
   add("delete", run_keyspace_delete, "Delete a keyspace on all nodes")

@@ -307,9 +307,10 @@ void add_put_command(CLI::App& app, Options& options) {
   put.add_flag("--if-absent", options.condition.absent, "Only if the key does not exist");
   add_lifetime(put, options);
   add_request_id(put, options);
-  put.callback([&options, &put, value] {
+  put.callback([&options, value] {
     options.has_value = value->count() != 0 || !options.file.empty();
-    require(options.has_value || put.count("--file") == 0, "--file is empty");
+    require(!options.condition.absent || options.condition.mod_revision.value_or(0) == 0,
+            "--if-absent contradicts --if-revision, which needs an existing key");
     if (options.value == "-" || !options.has_value) options.file = "-";
   });
 }
@@ -318,7 +319,8 @@ void add_get_command(CLI::App& app, Options& options) {
   CLI::App& get = add_command(app, options, "get", run_get, "Print the value of a key");
   get.add_option("KEY", options.key, "The key")->type_name("");
   get.add_flag("--raw", options.raw, "Print only the value, without a newline");
-  get.add_option("--output", options.output, "Write the bytes to this file")->type_name("FILE");
+  get.add_option("--output", options.output, "Write the bytes to this file; - is the same as --raw")
+      ->type_name("FILE");
   CLI::Option* prefix = get.add_option("--prefix", options.list.prefix,
                                        "Print all keys with this prefix, and their values")
                             ->excludes("KEY", "--raw", "--output");
@@ -329,6 +331,10 @@ void add_get_command(CLI::App& app, Options& options) {
     options.all = prefix->count() != 0;
     require(options.all || get.count("KEY") != 0, "KEY is required");
     if (options.all) options.handler = run_list;
+    if (options.output == "-") {
+      options.output.clear();
+      options.raw = true;
+    }
     options.list.read = options.read;
     check_read_options(options.read);
     require(!options.raw || (options.format != Format::kJson && options.output.empty()),

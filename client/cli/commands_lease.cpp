@@ -17,7 +17,8 @@ constexpr std::chrono::milliseconds kRenewPause{500};
 
 // Scripts parse the milliseconds.
 std::string lease_time(std::chrono::milliseconds time, const Io& io) {
-  if (io.out_is_terminal && time >= 1s) return seconds_text(static_cast<uint64_t>(time.count()));
+  if (io.out_is_terminal && time >= 1s && (time >= 10s || time % 1s == 0s))
+    return seconds_text(static_cast<uint64_t>(time.count()));
   return std::to_string(time.count()) + "ms";
 }
 

@@ -304,7 +304,10 @@ void add_lock_options(CLI::App& lock, Options& options) {
 void add_lock_command(CLI::App& app, Options& options) {
   CLI::App& lock = add_command(app, options, "lock", run_lock,
                                "Run a command while holding a lock, one holder at a time");
-  lock.add_option("KEY", options.key, "The lock's name")->required()->type_name("");
+  lock.add_option("KEY", options.key, "The lock's name")
+      ->required()
+      ->check(check_key)
+      ->type_name("");
   // prepare_arguments() has taken the words after --.
   const auto set_command = [&line = options.command_line](const std::vector<std::string>& words) {
     require(line.empty(), "put -- before the whole command");
@@ -328,6 +331,7 @@ void add_elect_command(CLI::App& app, Options& options) {
       .add_option("NAME", options.key,
                   "The election's name; the leader holds the lock of this name")
       ->required()
+      ->check(check_key)
       ->type_name("");
   elect.add_option("VALUE", options.value, "Be a candidate with this value, such as an address")
       ->type_name("");

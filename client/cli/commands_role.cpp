@@ -165,6 +165,9 @@ void add_permission_options(CLI::App& command, AuthOptions& auth) {
 void check_permissions(const AuthOptions& auth) {
   require(auth.access.empty() == auth.range.empty(),
           "--access and one of --key, --prefix, --start and --all must be given together");
+  const auto prefix = auth.range.find("prefix");
+  require(prefix == auth.range.end() || !auth.prefixes.contains(prefix->second),
+          "--prefix repeats the prefix of another permission: give all its access in --access");
 }
 
 }  // namespace

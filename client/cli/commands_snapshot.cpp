@@ -35,6 +35,20 @@ void print_member_table(const wire::SnapshotFileHeader& header, Io& io) {
   table.print(io.out, io.colours);
 }
 
+// KVSTORE_CLUSTER may already name the cluster that replaces the file's, so only the flag counts.
+Status check_cluster(const Options& options, const SnapshotInput& source,
+                     const SnapshotFileReader& reader) {
+  const std::string own = wire::cluster_id_text(reader.header()->cluster);
+  const auto is_named = [&](const backup::ManifestEntry& e) {
+    return e.cluster == options.cluster;
+  };
+  if (std::ranges::count(options.given_flags, "cluster") == 0 || options.cluster == own ||
+      std::ranges::any_of(source.manifest(), is_named))
+    return Status();
+  return source.named(
+      invalid("it is of the cluster " + own + ", not of --cluster " + options.cluster));
+}
+
 Status read_keyspace_part(SnapshotInput* source, const std::string& name, const seal::KeyPtr& key,
                           Progress* progress, SnapshotFileReader* reader) {
   Status status = source->select(name);
@@ -69,6 +83,7 @@ Status run_snapshot_status(const Options& options, Io& io) {
   SnapshotFileReader reader;
   Progress progress(io, "snapshot status");
   if (Status s = source->read(*key, &progress, &reader); !s.ok()) return s;
+  if (Status s = check_cluster(options, *source, reader); !s.ok()) return s;
   if (Status s = reader.check_feature_level(); !s.ok()) {  // intact, but not for this version
     io.err << "kvstore-client: " << escape(options.file)
            << " cannot be restored: " << escape(s.message()) << '\n';
@@ -108,6 +123,7 @@ Result<uint64_t> place_snapshot(const Options& options, SnapshotInput* source,
     return Status();
   });
   if (Status s = source->read(key, &progress, &first); !s.ok()) return s;
+  if (Status s = check_cluster(options, *source, first); !s.ok()) return s;
   if (Status s = first.check_feature_level(); !s.ok())
     return invalid(options.file + ": " + s.message());
   // Only the keyspace `default` has a catalog.
@@ -214,7 +230,6 @@ void add_convert_options(CLI::App& convert, Options& options) {
   add_allow_plaintext(convert, options,
                       "Convert an encrypted FILE, although etcd has no encryption");
   convert.callback([&options] {
-    require(!options.output.empty(), "OUTPUT is empty");
     require(options.output != "-" || options.format != Format::kJson,
             "--format json cannot be used when OUTPUT is standard output");
     require(options.file != "-" || options.auth.new_password_file != "-",

@@ -187,6 +187,9 @@ void add_history_command(CLI::App& app, Options& options) {
   command.add_flag("--keys-only", history.keys_only, "Omit the values")->excludes("--prev");
   add_consistency(command, options);
   command.callback([&options] {
+    require(
+        options.history.revision == 0 || options.history.from_revision <= options.history.revision,
+        "--from-revision is above --revision");
     options.history.consistency = options.read.consistency;
     options.watch.with_origin = true;
   });

@@ -139,6 +139,8 @@ constexpr std::pair<const char*, const char*> kSynonyms[] = {{"ls", "list"},
                                                              {"--rev", "--revision"},
                                                              {"--rev", "--from-revision"},
                                                              {"--count-only", "--count"},
+                                                             {"--revision", "--from-revision"},
+                                                             {"--limit", "--count"},
                                                              {"-recurse", "--prefix"}};
 
 std::vector<std::string> known_words(const CLI::App& app) {
@@ -159,7 +161,8 @@ std::string intended_word(const std::string& word, const std::vector<std::string
   for (const std::string& name : known) {
     if (std::ranges::is_permutation(word, name) || "--" + word == name) return name;
   }
-  return host::nearest(word, known);
+  const std::string nearest = host::nearest(word, known);
+  return word == "--revision" && nearest == "--version" ? "" : nearest;
 }
 
 }  // namespace

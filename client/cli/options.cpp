@@ -16,6 +16,7 @@
 #include "exit_code.hpp"
 #include "grpc/transport.hpp"
 #include "help.hpp"
+#include "host/flag_values.hpp"
 #include "host/user_path.hpp"
 #include "host/variables.hpp"
 #include "progress.hpp"
@@ -83,18 +84,12 @@ void add_program_options(CLI::App& app, Options& options) {
 
 // load_credentials() reads the variables of the credentials, because a flag overrides all of them.
 void add_security_options(CLI::App& app, SecurityOptions& security) {
-  // An unset shell variable must not turn TLS off, or select another credential.
-  const auto check_path = [](const std::string& path) {
-    return std::string(path.empty() ? "the path is empty" : "");
-  };
   app.add_option("--tls", security.tls_dir,
                  "Directory with ca.crt, and optionally client.crt, client.key and crl.pem")
       ->envname("KVSTORE_TLS")
-      ->check(check_path)
       ->type_name("PATH");
   app.add_option("--tls-ca", security.ca_file, "Trust the CAs in this file instead of ca.crt")
       ->needs("--tls")
-      ->check(check_path)
       ->type_name("PATH");
   CLI::Option* user =
       app.add_option("--user", security.user, "Log in as this user (or KVSTORE_USER)")
@@ -104,12 +99,10 @@ void add_security_options(CLI::App& app, SecurityOptions& security) {
       app.add_option(
              "--password-file", security.password_file,
              "File with the password (or KVSTORE_PASSWORD_FILE, KVSTORE_PASSWORD; default: ask)")
-          ->check(check_path)
           ->type_name("PATH");
   app.add_option(
          "--token-file", security.token_file,
          "File with a service key or a session token (or KVSTORE_TOKEN_FILE, KVSTORE_TOKEN)")
-      ->check(check_path)
       ->type_name("PATH")
       ->excludes(user)
       ->excludes(password);
@@ -128,6 +121,8 @@ void add_input_rules(CLI::App& app, std::vector<std::string>* warnings) {
     option->transform([&app, is_path, warnings](std::string text) {
       // For "completion" and --help, CLI11 reads the variables of all commands.
       if (!is_path || !app.parsed()) return text.substr(0, text.size() - text.ends_with('\r'));
+      // An unset shell variable must not turn TLS off, or select another credential or output.
+      require(!text.empty(), "the path is empty");
       const auto path = host::resolve_path(std::move(text), warnings);
       require(path.status().ok(), path.status().message());
       return *path;
@@ -202,6 +197,21 @@ bool concerns_cluster(const std::string& command) {
   return command.starts_with("keyspace ") || command.starts_with("feature-level ");
 }
 
+void check_keyspace_flag(const CLI::App& app, const Options& options) {
+  if (!is_typed(app, "--keyspace")) return;
+  require(!options.all_keyspaces, "--keyspace cannot be used with --all-keyspaces");
+  const std::string& named = options.keyspaces.keyspace.name;
+  require(named.empty() || named == options.keyspace || options.keyspace == "default",
+          "--keyspace " + options.keyspace + " contradicts the name '" + named + "'");
+}
+
+void add_given_flags(const CLI::App& app, std::vector<std::string>* flags) {
+  for (const CLI::Option* option : app.parse_order()) {
+    if (!option->get_lnames().empty()) flags->push_back(option->get_lnames().front());
+  }
+  for (const CLI::App* command : app.get_subcommands()) add_given_flags(*command, flags);
+}
+
 std::string usage_message(const CLI::App& app, const CLI::ParseError& error) {
   const CLI::App* command = &app;
   while (!command->get_subcommands().empty()) command = command->get_subcommands().front();
@@ -218,6 +228,9 @@ std::string usage_message(const CLI::App& app, const CLI::ParseError& error) {
     // This error lists the arguments backwards, so pass them in reverse.
     return CLI::ExtrasError(app.remaining_for_passthrough(true)).what();
   }
+  const std::string_view message = error.what();
+  if (const size_t end = message.find(": At Most 1 required"); end != message.npos)
+    return std::string(message.substr(0, end)) + " is given more than once";
   return error.what();
 }
 
@@ -304,9 +317,11 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
   try {
     std::vector<std::string> arguments(argv + 1, argv + argc);
     options.command_line = prepare_arguments(app, &arguments);
+    host::check_flag_values(app, &arguments);
     std::ranges::reverse(arguments);  // as CLI11 expects
     app.parse(arguments);
     refuse_ineffective_variables(app);
+    check_keyspace_flag(app, options);
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return app.exit(error, out, err);  // --help or --version
     const std::string command = command_of(app);
@@ -327,12 +342,7 @@ std::variant<Options, int> parse_options(int argc, const char* const* argv, std:
         (options.protocol == Protocol::kGrpc ? kDefaultGrpcServer : kDefaultHttpServer)};
   }
   options.command = command_of(app);
-  // Unlike count(), parse_order() ignores KVSTORE_KEYSPACE.
-  if (options.all_keyspaces &&
-      std::ranges::count(app.parse_order(), app.get_option("--keyspace")) != 0) {
-    err << kProgram << ": --keyspace cannot be used with --all-keyspaces\n";
-    return kExitUsage;
-  }
+  add_given_flags(app, &options.given_flags);
   if (options.all_keyspaces) options.keyspace.clear();  // it may come from the environment
   if (concerns_cluster(options.command) && !options.keyspace.empty())
     options.keyspace = options.protocol == Protocol::kHttp ? "default" : "";

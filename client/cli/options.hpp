@@ -115,6 +115,7 @@ struct MirrorOptions {
 struct Options {
   std::string command;  // such as "member add"
   Handler handler = nullptr;
+  std::vector<std::string> given_flags;  // without the dashes
   // Global options.
   std::vector<std::string> servers = client::ClientOptions().servers;
   std::string cluster;   // expected cluster id; if empty, taken from the first response

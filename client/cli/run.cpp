@@ -1,5 +1,7 @@
 #include "run.hpp"
 
+#include <algorithm>
+
 #include <kvstore/sdk/text/ascii.hpp>
 #include <kvstore/sdk/text/json.hpp>
 
@@ -50,6 +52,18 @@ const char* advice_for(const Options& options, const client::Error& error) {
   return "";
 }
 
+// The server names the field 'keys_max' where the user typed --keys-max.
+std::string with_flags(const Options& options, std::string message) {
+  for (const std::string& flag : options.given_flags) {
+    std::string field = "'" + flag + "'";
+    std::ranges::replace(field, '-', '_');
+    for (const std::string& name : {field, field.substr(0, field.size() - 1) + "_ms'"}) {
+      if (message.starts_with(name)) message.replace(0, name.size(), "--" + flag);
+    }
+  }
+  return message;
+}
+
 }  // namespace
 
 int fail(const Options& options, Io& io, const client::Error& error) {
@@ -65,7 +79,8 @@ int fail(const Options& options, Io& io, const client::Error& error) {
     }
     print_json({{"error", std::move(document)}}, io.out);
   }
-  io.err << "kvstore-client: " << escape(options.title()) << ": " << escape(error.message) << '\n'
+  io.err << "kvstore-client: " << escape(options.title()) << ": "
+         << escape(with_flags(options, error.message)) << '\n'
          << advice_for(options, error);
   if (error.kind == client::ErrorKind::kNotFound &&
       (options.command == "get" || options.command == "delete"))

@@ -52,7 +52,10 @@ Result<SnapshotInput> SnapshotInput::open(const std::string& path, Io& io, bool 
                           format)};
   } else if (input.stream_ && (is_packed || input.is_etcd() || input.needs_selection() ||
                                (is_plain && is_read_twice))) {
-    status = input.copy_from([&](tools::ByteSink sink) { return input.read_stream(sink); });
+    // Refuse a wrong header before a pipe fills the disk.
+    if (input.head_.starts_with("KVSFILE\n")) status = wire::SnapshotFileReader().feed(input.head_);
+    if (status.ok())
+      status = input.copy_from([&](tools::ByteSink sink) { return input.read_stream(sink); });
   }
   if (status.ok() && is_packed) status = input.unpack(format);
   if (!status.ok()) return input.named(status);

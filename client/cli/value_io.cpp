@@ -81,53 +81,34 @@ Result<ValueInput> ValueInput::open(const std::string& path, std::istream& in) {
   return input;
 }
 
-FileOutput::FileOutput(std::string path) : path_(std::move(path)) {}
-
-FileOutput::~FileOutput() {
-  if (!temporary_.empty()) ::unlink(temporary_.c_str());
-}
-
 std::optional<std::string> FileOutput::open() {
   if (names_terminal(path_)) return path_ + " is a terminal: omit --output";
-  std::error_code status;
-  const bool in_place = fs::exists(path_, status) && !fs::is_regular_file(path_, status);
-  const std::string target = in_place ? path_ : path_ + "." + std::to_string(::getpid()) + ".part";
-  errno = 0;
-  out_ = std::make_unique<std::ofstream>(target, std::ios::binary | std::ios::trunc);
-  if (!*out_) return file_error(path_);
-  if (!in_place) temporary_ = target;
-  return std::nullopt;
+  std::error_code ignored;
+  if (fs::exists(path_, ignored) && !fs::is_regular_file(path_, ignored)) {
+    device_ = tools::Descriptor(::open(path_.c_str(), O_WRONLY | O_CLOEXEC));
+    return device_.get() < 0 ? std::optional(file_error(path_)) : std::nullopt;
+  }
+  const Status opened = file_.emplace(path_).open(0666);
+  return opened.ok() ? std::nullopt : std::optional(opened.message());
 }
 
 bool FileOutput::write(uint64_t offset, std::string_view bytes) {
-  errno = 0;
+  Status status;
   if (offset != bytes_) {
-    if (temporary_.empty()) {
-      error_ = path_ + ": the read was interrupted after " + std::to_string(bytes_) + " bytes";
-      return false;
-    }
-    out_ = std::make_unique<std::ofstream>(temporary_, std::ios::binary | std::ios::trunc);
-    bytes_ = 0;
+    status = file_ ? file_->restart(offset)
+                   : invalid(path_ + ": the read was interrupted after " + std::to_string(bytes_) +
+                             " bytes");
   }
-  out_->write(bytes.data(), static_cast<std::streamsize>(bytes.size()));
-  if (!*out_) {
-    error_ = file_error(path_);
-    return false;
-  }
-  bytes_ += bytes.size();
-  return true;
+  if (status.ok())
+    status = file_ ? file_->write(bytes) : tools::write_all(device_.get(), path_, bytes);
+  error_ = status.message();
+  if (status.ok()) bytes_ = offset + bytes.size();
+  return status.ok();
 }
 
 std::optional<std::string> FileOutput::commit() {
-  errno = 0;
-  out_->flush();
-  if (!*out_) return file_error(path_);
-  out_.reset();
-  if (!temporary_.empty() && std::rename(temporary_.c_str(), path_.c_str()) != 0) {
-    return file_error(path_);
-  }
-  temporary_.clear();
-  return std::nullopt;
+  const Status status = file_ ? file_->commit(/*replace=*/true) : Status();
+  return status.ok() ? std::nullopt : std::optional(status.message());
 }
 
 }  // namespace kvstore::cli

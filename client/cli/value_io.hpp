@@ -9,6 +9,7 @@
 #include <kvstore/client/types.hpp>
 
 #include "base/status.hpp"
+#include "common/durable_output.hpp"
 
 namespace kvstore::cli {
 
@@ -39,10 +40,7 @@ class ValueInput {
 // written directly, but a terminal is refused.
 class FileOutput {
  public:
-  explicit FileOutput(std::string path);
-  ~FileOutput();
-  FileOutput(const FileOutput&) = delete;
-  FileOutput& operator=(const FileOutput&) = delete;
+  explicit FileOutput(std::string path) : path_(std::move(path)) {}
 
   // Errors name the file.
   std::optional<std::string> open();
@@ -54,8 +52,9 @@ class FileOutput {
   uint64_t bytes() const { return bytes_; }
 
  private:
-  std::string path_, temporary_;  // temporary_ empty: written in place
-  std::unique_ptr<std::ostream> out_;
+  const std::string path_;
+  std::optional<tools::DurableOutput> file_;
+  tools::Descriptor device_;  // used if there is no file_
   std::string error_;
   uint64_t bytes_ = 0;
 };

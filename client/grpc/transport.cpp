@@ -66,8 +66,10 @@ class GrpcConnection final : public GrpcChannel {
 
   void transfer(Deadline deadline) {
     if (Clock::now() >= deadline) throw ExchangeFailure{ExchangeEnd::kTimedOut, "timed out"};
-    if (!try_transfer(deadline))
-      throw ExchangeFailure{ExchangeEnd::kConnectionLost, "connection lost"};
+    if (try_transfer(deadline)) return;
+    if (session_->outcome().is_too_large)
+      throw ExchangeFailure{ExchangeEnd::kTooLarge, "the response is too large"};
+    throw ExchangeFailure{ExchangeEnd::kConnectionLost, "connection lost"};
   }
 };
 

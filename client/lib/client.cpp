@@ -358,8 +358,8 @@ Result<ListResult> Client::stream(const ListOptions& options, const ItemSink& si
   return result;
 }
 
-Result<ClusterStatus> Client::status() {
-  Call call = read_call(kApi + "/cluster/status");
+Result<ClusterStatus> Client::status(bool with_health) {
+  Call call = read_call(kApi + "/cluster/status" + (with_health ? "?health=true" : ""));
   // A new or wiped node knows nothing of the cluster, but it can say why.  A host-only node may
   // know neither the leader nor the health of the members.
   call.is_incomplete = [](const HttpResponse& http) {

@@ -116,7 +116,8 @@ std::optional<Change> read_change(const Json& line) {
 }
 
 std::optional<Json> parse_object(const std::string& text) {
-  Json document = sdk::parse_json<Json>(text);
+  // The list of all leases is the largest.
+  Json document = sdk::parse_json<Json>(text, {.elements_max = 1 << 22});
   if (!document.is_object()) return std::nullopt;
   return document;
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <charconv>
 #include <istream>
 #include <ostream>
 
@@ -22,6 +23,7 @@ namespace kvstore::client {
 namespace {
 
 constexpr size_t kChunkBytes = size_t{256} << 10;
+constexpr size_t kChunkLineBytesMax = 8192;
 
 }  // namespace
 
@@ -63,12 +65,40 @@ class HttpConnection::Session : public Poco::Net::HTTPClientSession {
     if (buffered() == 0) refill();
     return buffered() == 0;
   }
+  // Reads a piece of a chunked body.  Returns 0 at its end.  Poco's own stream would also take the
+  // end of the connection for that.
+  size_t read_chunk(char* buffer, size_t capacity, uint64_t* left) {
+    if (*left == 0) {
+      std::string line = read_line();
+      if (line.empty()) line = read_line();  // the end of the previous chunk
+      if (std::from_chars(line.data(), line.data() + line.size(), *left, 16).ec != std::errc())
+        throw Poco::Net::MessageException("the response has a malformed chunk");
+      while (*left == 0 && !line.empty()) line = read_line();  // the trailer
+      if (*left == 0) return 0;
+    }
+    const int got = read(buffer, static_cast<std::streamsize>(std::min<uint64_t>(*left, capacity)));
+    if (got <= 0) throw Poco::Net::ConnectionResetException();
+    *left -= static_cast<uint64_t>(got);
+    return static_cast<size_t>(got);
+  }
 
  protected:
   int write(const char* buffer, std::streamsize length) override {
     return HTTPSession::write(buffer, length);
   }
   bool mustReconnect() const override { return false; }
+
+ private:
+  std::string read_line() {
+    std::string line;
+    for (char c = 0; c != '\n';) {
+      if (has_ended() || line.size() > kChunkLineBytesMax)
+        throw Poco::Net::ConnectionResetException();
+      c = static_cast<char>(get());
+      if (c != '\r' && c != '\n') line += c;
+    }
+    return line;
+  }
 };
 
 namespace {
@@ -94,23 +124,19 @@ Upload send_body(std::ostream& out, const ValueSource& body, const std::function
 
 enum class Download { kDone, kLost, kTimedOut, kTooLarge, kStopped };
 
-Download receive_body(std::istream& in, const ValueSink& sink, const std::function<void()>& rearm,
-                      Deadline& deadline, Clock::duration extension, uint64_t& total) {
+// `read` fills a buffer, and returns 0 at the end.
+template <typename Read>
+Download receive_body(Read read, const ValueSink& sink, Deadline& deadline,
+                      Clock::duration extension, uint64_t& total) {
   std::string chunk(kChunkBytes, '\0');
-  total = 0;
-  while (true) {
-    if (Clock::now() >= deadline) return Download::kTimedOut;
-    rearm();
-    in.read(chunk.data(), static_cast<std::streamsize>(chunk.size()));
-    const size_t got = static_cast<size_t>(in.gcount());
-    if (got > 0) {
-      if (!sink(total, std::string_view(chunk).substr(0, got))) return Download::kStopped;
-      total += got;
-      if (extension.count() > 0) deadline = std::max(deadline, Clock::now() + extension);
-    }
-    if (in.bad()) return Download::kLost;
-    if (in.eof()) return Download::kDone;
+  for (total = 0; Clock::now() < deadline;) {
+    const size_t got = read(chunk.data(), chunk.size());
+    if (got == 0) return Download::kDone;
+    if (!sink(total, std::string_view(chunk).substr(0, got))) return Download::kStopped;
+    total += got;
+    if (extension.count() > 0) deadline = std::max(deadline, Clock::now() + extension);
   }
+  return Download::kTimedOut;
 }
 
 // Receives an unbounded response body, delivering data as soon as it arrives.
@@ -312,17 +338,24 @@ Exchange HttpConnection::read_response(const HttpRequest& request,
     result.message = "the response ended";
     return result;
   }
-  const auto rearm = [&] { session_->set_deadline(deadline, request.silence); };
-  uint64_t total = 0;
+  const bool is_chunked =
+      response_head.getChunkedTransferEncoding() && has_body(request, response_head);
+  uint64_t total = 0, chunk_left = 0;
+  const auto read = [&](char* buffer, size_t capacity) -> size_t {
+    if (!in.good()) return 0;
+    session_->set_deadline(deadline, request.silence);
+    if (is_chunked) return session_->read_chunk(buffer, capacity, &chunk_left);
+    return static_cast<size_t>(in.read(buffer, static_cast<std::streamsize>(capacity)).gcount());
+  };
   const Download download =
-      receive_body(in, to_sink ? request.sink : collect, rearm, deadline, extension, total);
+      receive_body(read, to_sink ? request.sink : collect, deadline, extension, total);
   if (too_large) return {ExchangeEnd::kTooLarge, {}, "the response is too large"};
   if (download == Download::kStopped) return {ExchangeEnd::kSinkStopped, {}, "stopped"};
   if (download == Download::kTimedOut) return {ExchangeEnd::kTimedOut, {}, "timed out"};
   if (const auto* error = session_->networkException()) error->rethrow();
   const bool short_body = response_head.hasContentLength() && request.method != "HEAD" &&
                           total != static_cast<uint64_t>(response_head.getContentLength64());
-  if (download == Download::kLost || short_body) {
+  if (in.bad() || short_body) {
     return {ExchangeEnd::kConnectionLost, {}, "connection lost while reading the response"};
   }
   const bool is_data_call =

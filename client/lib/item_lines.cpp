@@ -15,11 +15,13 @@ Error malformed(const std::string& what) {
 bool ItemLines::feed(std::string_view bytes) {
   while (!bytes.empty()) {
     const size_t end = bytes.find('\n');
-    line_.append(bytes.substr(0, end));
-    if (line_.size() > kResponseBytesMax) {
+    if (line_.size() + bytes.substr(0, end).size() > kResponseBytesMax) {
       error_ = malformed("has a line that is too long");
       return false;
     }
+    // Growing in steps would need twice the memory.
+    if (line_.size() > kResponseBytesMax / 16) line_.reserve(kResponseBytesMax);
+    line_.append(bytes.substr(0, end));
     if (end == std::string_view::npos) return true;
     bytes.remove_prefix(end + 1);
     const bool proceed = handle_line(line_);

@@ -17,6 +17,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/x509_rules.hpp"
+
 namespace kvstore::client {
 namespace {
 
@@ -46,6 +48,14 @@ std::vector<int64_t> stamps_of(const TlsOptions& options) {
 }
 
 Result<SslContext> load_context(const TlsOptions& options) {
+  // OpenSSL would search a file of any size for its first block.
+  for (const std::string* file :
+       {&options.ca_file, &options.cert_file, &options.key_file, &options.crl_file}) {
+    struct stat status {};
+    if (::stat(file->c_str(), &status) == 0 &&
+        (status.st_size > 16 << 20 || S_ISCHR(status.st_mode)))
+      return file_failure(*file, "has more than 16 MiB");
+  }
   const SslContext owner(SSL_CTX_new(TLS_client_method()), SSL_CTX_free);
   SSL_CTX* context = owner.get();
   if (context == nullptr) throw std::bad_alloc();
@@ -62,9 +72,9 @@ Result<SslContext> load_context(const TlsOptions& options) {
   } else if (SSL_CTX_load_verify_file(context, options.ca_file.c_str()) != 1) {
     return file_failure(options.ca_file, "not a CA certificate in PEM format");
   }
-  // As on the server, a trusted CA may be an intermediate one.
   X509_STORE* store = SSL_CTX_get_cert_store(context);
-  X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
+  x509::use_go_rules(store);
+  X509_STORE_set_verify_cb(store, x509::verify_as_go<XKU_SSL_SERVER>);
   if (!options.crl_file.empty() && !options.awaits_crl) {
     X509_LOOKUP* lookup = X509_STORE_add_lookup(store, X509_LOOKUP_file());
     if (lookup == nullptr) throw std::bad_alloc();

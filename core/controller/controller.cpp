@@ -64,6 +64,7 @@ void Controller::describe_replicas(ControlPtr control) {
 
 void Controller::tick(uint64_t now_ms) {
   const auto submit = [this](ControlPtr report) { group_.router.control(std::move(report)); };
+  copies_.tick(now_ms);
   changes_.tick(now_ms);
   for (ControlPtr& report : search_.search_members(now_ms)) submit(std::move(report));
   automatic_.remove_silent(now_ms);
@@ -117,6 +118,7 @@ void Controller::on_foreign_handshake(const wire::Handshake& handshake) {
 
 void Controller::on_rejected(const Status& why, raft::NodeId dialed, bool by_peer) {
   search_.on_rejected(why, dialed, by_peer);
+  if (by_peer) copies_.on_rejected(why, dialed);
   // An empty node may still take part in a new cluster.
   if (by_peer && is_removal(why) && !ctx_.is_empty()) node_.on_removed();
 }
@@ -155,6 +157,11 @@ Status Controller::check_serving() const {
   return Status();
 }
 
+MissingLeader Controller::missing_cluster() const {
+  if (std::string why = copies_.problem(); !why.empty()) return {"membership", std::move(why)};
+  return formation_.missing_cluster();
+}
+
 bool Controller::awaits_voter() const {
   return std::ranges::any_of(ctx_.membership().admissions(), [](const Admission& node) {
     return !node.learner && !node.host_only;
@@ -166,6 +173,8 @@ void Controller::check_health(Report report) const {
   // A stand-in has no cluster id, but a supervisor must not take its disk for empty.
   if (!options_.repair_problem.empty() && !ctx_.identity().joined())
     report("damage", options_.repair_problem, /*is_required=*/false);
+  if (const std::string why = replicas_.one_way_link(); !why.empty())
+    report("replication", why, /*is_required=*/true);
   if (catalog_->replicas_on(ctx_.identity().id) != 0)
     report("keyspaces", replicas_.problem(), /*is_required=*/false);
 }

@@ -20,6 +20,7 @@
 #include "controller/keyspaces/topology_publisher.hpp"
 #include "controller/members/auto_membership.hpp"
 #include "controller/members/cluster_recovery.hpp"
+#include "controller/members/copy_check.hpp"
 #include "controller/members/foreign_claim.hpp"
 #include "controller/members/formation.hpp"
 #include "controller/members/member_changes.hpp"
@@ -81,9 +82,10 @@ class Controller final : public Supervisor {
   bool awaits_voter() const override;
   void add_addresses(std::map<raft::NodeId, std::string>* wanted) const override {
     search_.add_addresses(wanted);
+    copies_.add_addresses(wanted);
   }
   void check_health(Report report) const override;
-  MissingLeader missing_cluster() const override { return formation_.missing_cluster(); }
+  MissingLeader missing_cluster() const override;
   Advice advice() const override;
   bool awaits_repair(raft::NodeId member) const override { return rebuild_.awaits_repair(member); }
   std::string delay_of(const MemberInfo& member) const override;
@@ -113,6 +115,7 @@ class Controller final : public Supervisor {
 
   Formation formation_;
   ForeignClaim claim_{ctx_};
+  CopyCheck copies_{&node_, options_};
   MemberSearch search_{ctx_, options_, group_.peers, group_.dialer};
   AutoMembership automatic_{ctx_, options_.membership, catalog_, group_.manager};
   MemberChanges changes_{ctx_,    catalog_,       group_.peers,    group_.dialer,

@@ -81,6 +81,7 @@ Result<std::string> read_whole_file(const std::string& path) {
   while (const ssize_t n = ::read(file.fd, piece, sizeof piece)) {
     if (n < 0 && errno != EINTR) return io_error("cannot read", path);
     if (n > 0) text.append(piece, static_cast<size_t>(n));
+    if (text.size() > 16 << 20) return corrupt(path + " is damaged: it has more than 16 MiB");
   }
   return text;
 }

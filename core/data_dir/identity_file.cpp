@@ -4,6 +4,8 @@
 #include <charconv>
 #include <cstring>
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include <boost/uuid/random_generator.hpp>
 #include <boost/uuid/string_generator.hpp>
 #include <boost/uuid/uuid.hpp>
@@ -52,6 +54,7 @@ Result<IdentityFile> parse(const json& j) {
   out.removed = j.value("removed", false);
   out.has_hosted = j.value("has_hosted", false);
   if (j.contains("is_alone")) out.is_alone = j["is_alone"].get<bool>();
+  out.original_addresses = j.value("original_addresses", std::vector<std::string>());
   out.damage_time_ms = j.value("damage_time_ms", uint64_t{0});
   out.former_id = {std::stoull(j.value("former_id", "0"), nullptr, 16)};
   out.lacks_stores = j.value("lacks_stores", false);
@@ -77,7 +80,7 @@ Status check_not_half_emptied(const std::string& data_dir) {
 }  // namespace
 
 bool is_intact_identity(const std::string& text) {
-  auto fields = nlohmann::ordered_json::parse(text, nullptr, /*allow_exceptions=*/false);
+  auto fields = sdk::parse_json<nlohmann::ordered_json>(text);
   if (!fields.is_object()) return false;
   const auto checksum = fields[kChecksumKey];
   fields.erase(kChecksumKey);
@@ -89,8 +92,10 @@ Result<std::optional<IdentityFile>> read_identity(const std::string& data_dir) {
   const Result<std::string> text = read_node_file(data_dir, layout::kIdentity);
   if (text.status().code() == Code::kNotFound) return std::optional<IdentityFile>();
   if (!text) return text.status();
+  const json document = sdk::parse_json<json>(*text);
+  if (!document.is_object()) return corrupt(path + " is damaged: it is not a JSON object");
   try {
-    Result<IdentityFile> identity = parse(json::parse(*text));
+    Result<IdentityFile> identity = parse(document);
     if (!identity) {
       return Status(identity.status().code(), path + ": " + identity.status().message());
     }
@@ -116,6 +121,7 @@ Status write_identity(const std::string& data_dir, const IdentityFile& identity)
   if (identity.removed) j["removed"] = true;
   if (identity.has_hosted) j["has_hosted"] = true;
   if (identity.is_alone) j["is_alone"] = *identity.is_alone;
+  if (!identity.original_addresses.empty()) j["original_addresses"] = identity.original_addresses;
   if (identity.damage_time_ms != 0) j["damage_time_ms"] = identity.damage_time_ms;
   if (identity.former_id) j["former_id"] = fmt::format("{:016x}", identity.former_id.value);
   if (identity.lacks_stores) j["lacks_stores"] = true;

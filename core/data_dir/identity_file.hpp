@@ -4,6 +4,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/status.hpp"
 #include "data_dir/durable_file.hpp"
@@ -33,6 +34,7 @@ struct IdentityFile {
   bool has_hosted = false;
   // No other node has a replica of `default`, so none could repair it.  Version 0.3 did not tell.
   std::optional<bool> is_alone;
+  std::vector<std::string> original_addresses;  // see node::Identity
   // These three require kv::kRepairLevel.  See ../runtime/repair/README.md.
   uint64_t damage_time_ms = 0;  // the Unix time at which `default` was last replaced; 0: never
   raft::NodeId former_id;       // set while `default` is being repaired

@@ -28,6 +28,8 @@ wire::Handshake make_handshake(const Identity& self, const Membership& membershi
   const std::vector<wire::ClusterId>& recoveries = membership.recoveries();
   if (!recoveries.empty() && recoveries.back() == self.cluster) handshake.recoveries = recoveries;
   for (const MemberInfo& m : membership.members()) {
+    // The original would take this for a claim on its address, and refuse its clients.
+    if (self.is_original(m.address)) continue;
     handshake.members.push_back({m.id.value, m.name, m.address});
     handshake.member_hashes.push_back(provisional_id(m.address).value);
   }

@@ -1,6 +1,7 @@
 // Node identity, and the handshake that announces it.
 #pragma once
 
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
@@ -32,8 +33,15 @@ struct Identity {
   raft::NodeId former_id{};
   bool keeps_history = false;
   bool allows_plaintext = false;  // without encryption, it may still join nodes that have it
+  // It has a new address, and talks to no member until it knows that it is not a copy.
+  bool is_on_probation = false;
+  // If this node is a copy, the addresses of the members of the original cluster.
+  std::vector<std::string> original_addresses{};
 
   bool joined() const { return cluster != wire::ClusterId{}; }
+  bool is_original(const std::string& address) const {
+    return std::ranges::count(original_addresses, address) != 0;
+  }
 };
 
 using wire::cluster_id_text;

@@ -20,6 +20,8 @@ struct Options {
   std::string node_info_json;  // version and plugins; merged into "node" in cluster.status
   // Describes a certificate that expires very soon, or returns "". Not set without TLS.
   std::function<std::string()> certificate_problem;
+  // Returns why the node could not start again, or "".  Must not block.
+  std::function<std::string()> start_problem = [] { return std::string(); };
   // Returns true while the engine refuses clients because this node has never been up to date.
   std::function<bool()> awaits_first_catch_up = [] { return false; };
   // Returns true until all APIs of the process accept connections.

@@ -66,7 +66,8 @@ class Supervisor {
   virtual bool may_found() const { return true; }
   // Returns true if a voter will join that the configuration does not have yet.
   virtual bool awaits_voter() const { return false; }
-  // Adds the addresses to dial besides those of the members, under their provisional ids.
+  // Adds the addresses to dial besides those of the members, under their provisional ids.  It may
+  // also remove members.
   virtual void add_addresses(std::map<raft::NodeId, std::string>* /*wanted*/) const {}
 
   // ---- Health and status

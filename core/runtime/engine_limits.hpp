@@ -40,13 +40,14 @@ class Budget {
   using Claim = sdk::FairShare::Claim;
 
   // Reserves one item. Returns false if it does not fit. An empty budget accepts an item of any
-  // size. A `user` other than 0 must also stay within a share, and needs a `claim`.
-  bool try_acquire(uint64_t bytes, uint64_t user = 0, Claim* claim = nullptr) {
+  // size. A `user` or `keyspace` other than 0 must also stay within a share, and needs a `claim`.
+  bool try_acquire(uint64_t bytes, uint64_t user = 0, Claim* claim = nullptr,
+                   uint64_t keyspace = 0) {
     uint64_t items = items_.fetch_add(1, std::memory_order_acq_rel);
     uint64_t held = bytes_.fetch_add(bytes, std::memory_order_acq_rel);
     if (items < items_max_ && (held == 0 || held + bytes <= bytes_max_) &&
-        item_shares_.admit(user, 1, items + 1, claim) &&
-        byte_shares_.admit(user, bytes, held + bytes, claim))
+        users_.admit(user, items + 1, bytes, held + bytes, claim) &&
+        keyspaces_.admit(keyspace, items + 1, bytes, held + bytes, claim))
       return true;
     release(bytes);
     return false;
@@ -59,9 +60,20 @@ class Budget {
   uint64_t bytes() const { return bytes_.load(std::memory_order_acquire); }
 
  private:
+  struct Shares {
+    bool admit(uint64_t holder, uint64_t used_items, uint64_t more_bytes, uint64_t used_bytes,
+               Claim* claim) {
+      return items.admit(holder, 1, used_items, claim) &&
+             bytes.admit(holder, more_bytes, used_bytes, claim);
+    }
+
+    sdk::FairShare items, bytes;
+  };
+
   const uint64_t items_max_;
   const uint64_t bytes_max_;
-  sdk::FairShare item_shares_{items_max_}, byte_shares_{bytes_max_};
+  Shares users_{sdk::FairShare(items_max_), sdk::FairShare(bytes_max_)};
+  Shares keyspaces_{sdk::FairShare(items_max_), sdk::FairShare(bytes_max_)};
   std::atomic<uint64_t> items_{0};
   std::atomic<uint64_t> bytes_{0};
 };
@@ -79,6 +91,7 @@ struct EngineBudgets {
   Budget proposals, reads;
   Budget urgent;  // for Verb::is_urgent() while `reads` is used up
   Budget readers, uploads, blobs;
+  std::atomic<uint32_t> keyspaces{0};  // that use them
   // Uploads that count against limits.uploads_max and expect more chunks.
   struct OpenUploads {
     std::mutex mutex;

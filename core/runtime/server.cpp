@@ -184,6 +184,7 @@ Status Server::Impl::load_identity() {
   options.replica.node.node_info_json = node_info_json(options);
   identity.former_id = options.cluster.former_id;
   identity.cluster = file.cluster;
+  identity.original_addresses = file.original_addresses;
   identity.id = file.id;
   identity.name = file.name;
   for (const auto& [role, use] :
@@ -281,7 +282,14 @@ Status Server::Impl::save_identity(const Identity& joined) {
   if (file.cluster != wire::ClusterId{} && file.cluster != joined.cluster) {
     if (Status s = replica.forget_holdings(); !s.ok()) return s;
   }
-  return update_identity(&IdentityFile::cluster, joined.cluster);
+  const std::lock_guard held(file_mutex);
+  IdentityFile changed = file;
+  changed.cluster = joined.cluster;
+  changed.original_addresses = joined.original_addresses;
+  if (Status s = write_identity(data_dir(), changed); !s.ok()) return s;
+  file.cluster = changed.cluster;
+  file.original_addresses = std::move(changed.original_addresses);
+  return Status();
 }
 
 // A failure is harmless: the state has the level too.

@@ -31,7 +31,9 @@
 #include "host/daemon/config_watcher.hpp"
 #include "host/daemon/health_reporter.hpp"
 #include "host/daemon/history_choice.hpp"
+#include "host/daemon/next_start.hpp"
 #include "host/daemon/notify.hpp"
+#include "host/daemon/reload.hpp"
 #include "host/daemon/secrets.hpp"
 #include "host/daemon/server_options.hpp"
 #include "host/daemon/start_check.hpp"
@@ -201,42 +203,6 @@ Result<CommandLine> read_command_line(const std::vector<std::string>& arguments)
   return line;
 }
 
-bool needs_restart(const std::string& key) {
-  return key != "log_level" && key != "log_file" && !key.starts_with("encryption.") &&
-         !key.starts_with("history.") && !key.starts_with("membership.") &&
-         !key.starts_with("load.");
-}
-
-// Reads the configuration again and applies the keys that need no restart.
-void reload(const char* cause, const std::vector<std::string>& arguments, const Config& running,
-            LogOutput* log, KeySources* key_sources, node::runtime::Server* server) {
-  Result<CommandLine> line = read_command_line(arguments);
-  Status status = line.status();
-  if (status.ok()) status = check_exposure(line->config);
-  if (status.ok()) status = log->open(line->config.log_file);
-  if (!status.ok()) {
-    KVS_LOG(kError, "config", "{}: keeping the current configuration: {}", cause, status.message());
-    return;
-  }
-  log->set_levels(parse_log_levels(line->config.log_level).value());  // already validated
-  reload_master_keys(cause, line->config.encryption, key_sources, server);
-  server->set_policies(history_limits(line->config.history),
-                       membership_policy(line->config.membership));
-  record_history(running.data_dir, line->config.history);
-  set_load_options(line->config.load, server->load_options());
-  for (const std::string& warning : line->config.warnings) KVS_LOG(kWarn, "config", "{}", warning);
-  std::string restart;
-  for (const std::string& key : changed_keys(running, line->config)) {
-    if (needs_restart(key)) restart += (restart.empty() ? "" : ", ") + key;
-  }
-  if (restart.empty()) {
-    KVS_LOG(kInfo, "config", "{}: reloaded the configuration; no change needs a restart", cause);
-  } else {
-    KVS_LOG(kWarn, "config", "{}: reloaded the configuration; changes that need a restart: {}",
-            cause, restart);
-  }
-}
-
 // Handles signals until one of them stops the node.
 void wait_for_signals(boost::asio::signal_set* signals, boost::asio::io_context* loop,
                       const std::function<void()>& reload) {
@@ -397,7 +363,8 @@ int report_check(const Config& config, const node::runtime::ProcessOptions& opti
                  const std::vector<EngineChange>& changes) {
   Status status = check_etcd_data(config);
   if (status.ok()) status = check_data_dir(options);
-  if (!status.ok()) return report_error("a start will fail: " + status.message(), 1);
+  if (status.ok()) status = check_machine(config);
+  if (!status.ok()) return report_error(kStartWillFail + status.message(), 1);
   print_result("the configuration is valid");
   for (const EngineChange& change : changes) report_error(change.describe(config), 0);
   return 0;
@@ -419,7 +386,7 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
   if (Status s = check_no_secret_flags(config, line.flag_keys, loader); !s.ok()) {
     return report_error(s.message(), kExitUsage);
   }
-  add_compatibility_defaults(&config, loader);
+  adapt_defaults(&config, loader);
   if (Status s = read_option_units(&config, loader); !s.ok()) {
     return report_error(line.config_prefix + s.message(), kExitUsage);
   }
@@ -456,11 +423,15 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
     if (Status s = audit.start(); !s.ok()) return report_error(s.message(), 1);
     options->replica.audit = &audit;
   }
+  NextStart next_start(arguments, key_sources, metrics->table());
+  options->replica.node.start_problem = [&next_start] { return next_start.problem(); };
+  Reloader reloader(line.config, log, &key_sources);
   return serve(line, std::move(*options), tls,
                [&](const char* cause, node::runtime::Server* server) {
                  tls->refresh(std::time(nullptr), /*requested=*/true);
                  audit.reopen();
-                 reload(cause, arguments, line.config, log, &key_sources, server);
+                 next_start.check();
+                 reloader.reload(cause, read_command_line(arguments), server);
                });
 }
 

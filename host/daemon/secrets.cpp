@@ -30,13 +30,11 @@ Result<node::runtime::MasterKeys> load_master_keys(const EncryptionConfig& confi
   return keys;
 }
 
-void reload_master_keys(const char* cause, EncryptionConfig config, KeySources* sources,
-                        node::runtime::Server* server) {
+Status reload_master_keys(EncryptionConfig config, KeySources* sources,
+                          node::runtime::Server* server) {
   config.restore_key.clear();  // only the first start uses it
   const Result<node::runtime::MasterKeys> keys = load_master_keys(config, sources);
-  const Status status = keys ? server->update_keyring(*keys) : keys.status();
-  if (!status.ok())
-    KVS_LOG(kError, "config", "{}: cannot apply encryption: {}", cause, status.message());
+  return keys ? server->update_keyring(*keys) : keys.status();
 }
 
 void warn_if_root() {

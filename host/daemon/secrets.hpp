@@ -11,9 +11,9 @@ namespace kvstore::host {
 Result<node::runtime::MasterKeys> load_master_keys(const EncryptionConfig& config,
                                                    KeySources* sources);
 
-// Reads the master keys again and applies them to the running server.  Logs a failure.
-void reload_master_keys(const char* cause, EncryptionConfig config, KeySources* sources,
-                        node::runtime::Server* server);
+// Reads the master keys again and applies them to the running server.
+Status reload_master_keys(EncryptionConfig config, KeySources* sources,
+                          node::runtime::Server* server);
 
 // Keeps the memory of this process out of core dumps.  Logs a failure.
 void forbid_core_dumps();

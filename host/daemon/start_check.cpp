@@ -1,16 +1,62 @@
 #include "host/daemon/start_check.hpp"
 
+#include <cerrno>
+#include <cstring>
 #include <filesystem>
+#include <utility>
+
+#include <kvstore/sdk/text/host_port.hpp>
+
+#include <fmt/format.h>
+#include <unistd.h>
 
 #include "data_dir/damage_mark.hpp"
 #include "data_dir/identity_file.hpp"
+#include "data_dir/layout.hpp"
 #include "kv/types.hpp"
+#include "runtime/addresses.hpp"
 #include "runtime/conversion/conversion.hpp"
 #include "runtime/disk/keyring_file.hpp"
 #include "runtime/disk/startup_checks.hpp"
+#include "runtime/listen_check.hpp"
 #include "runtime/stores/restore_file.hpp"
 
 namespace kvstore::host {
+namespace {
+
+// With `makes_folders`, the nearest folder that exists must be writable.
+Status check_writable(const char* key, const std::string& file, bool makes_folders) {
+  if (file.empty()) return Status();
+  std::error_code ignored;
+  std::filesystem::path path = std::filesystem::absolute(file, ignored);
+  for (bool may_lack = true; ::access(path.c_str(), W_OK) != 0; path = path.parent_path()) {
+    if (errno != ENOENT || !std::exchange(may_lack, makes_folders))
+      return invalid(
+          fmt::format("{}: cannot write to {}: {}", key, path.string(), std::strerror(errno)));
+  }
+  return Status();
+}
+
+// The node may be using the port.
+Status check_is_local(const std::string& address) {
+  if (address.starts_with(sdk::kUnixPrefix)) return Status();
+  const std::string host = node::runtime::host_of(address);
+  if (node::runtime::ListenCheck().add(host + ":0").ok()) return Status();
+  return invalid(fmt::format("cannot listen on {}: this machine has no such address", address));
+}
+
+}  // namespace
+
+Status check_machine(const Config& config) {
+  if (layout::lacks(config.data_dir, layout::kIdentity)) return Status();
+  Status status = check_writable("log_file", config.log_file, /*makes_folders=*/false);
+  if (status.ok()) status = check_writable("audit.file", config.audit.file, /*makes_folders=*/true);
+  if (status.ok()) status = check_is_local(config.bind_address);
+  for (const ApiChoice& api : config.apis) {
+    if (status.ok()) status = check_is_local(api.listen);
+  }
+  return status;
+}
 
 Status check_data_dir(const node::runtime::ProcessOptions& options) {
   using namespace node::runtime;

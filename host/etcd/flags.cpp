@@ -138,10 +138,18 @@ std::string number_text(const YAML::Node& value) {
   return real && *real == std::trunc(*real) ? fmt::format("{:.0f}", *real) : value.Scalar();
 }
 
+// yaml-cpp needs several hundred bytes for each byte of a list, and an alias repeats its text.
+constexpr size_t kYamlBytesMax = 128 << 10;
+constexpr const char* kYamlTooLarge = "it has more than 131072 bytes";
+
 // Returns a value of the file as it would be written on the command line.
 std::string text_of(const FlagSpec& flag, const YAML::Node& value) {
-  if (value.IsSequence())
+  if (value.IsSequence()) {
+    size_t bytes = 0;
+    for (const YAML::Node& item : value) bytes += item.Scalar().size();
+    if (bytes > kYamlBytesMax) throw YAML::Exception(value.Mark(), kYamlTooLarge);
     return fmt::to_string(fmt::join(value.as<std::vector<std::string>>(), ","));
+  }
   bool is_on = false;
   if (flag.is_boolean && YAML::convert<bool>::decode(value, is_on)) return is_on ? "true" : "false";
   auto text = value.as<std::string>();
@@ -277,6 +285,7 @@ Status read_config_file(Flags* out) {
     out->warnings.push_back(value.source + " has no effect beside " + file.source);
   Result<std::string> text = read_config_text(file.text);
   if (!text) return bad(file.source, text.status().message());
+  if (text->size() > kYamlBytesMax) return bad(file.text, kYamlTooLarge);
   // yaml-cpp 0.7 does not take a CR alone for the end of a line.  A text with NUL is UTF-16.
   if (text->find('\0') == std::string::npos) {
     boost::algorithm::replace_all(*text, "\r\n", "\n");

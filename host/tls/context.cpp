@@ -5,6 +5,7 @@
 #include <fmt/core.h>
 #include <openssl/err.h>
 
+#include "base/x509_rules.hpp"
 #include "host/tls/session.hpp"
 
 namespace kvstore::host::tls {
@@ -42,8 +43,9 @@ std::string explain(int error, const X509* certificate) {
       return "is revoked";
     case X509_V_ERR_INVALID_PURPOSE:
       return "lacks an extended key usage (nodes: serverAuth and clientAuth; users: clientAuth)";
-    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
+      return "is not signed by a trusted CA, or has the same subject as its CA";
+    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
       return "is not signed by a trusted CA";
     default:
@@ -128,8 +130,7 @@ Status check_api_certificate(const Pair& api) {
   if (api.chain.empty()) return Status();
   X509* const leaf = api.chain[0].get();
   std::string problem;
-  if (X509_check_purpose(leaf, X509_PURPOSE_SSL_SERVER, 0) != 1)
-    problem = "lacks the extended key usage serverAuth";
+  if (!x509::allows(leaf, XKU_SSL_SERVER)) problem = "lacks the extended key usage serverAuth";
   if (X509_cmp_current_time(X509_get0_notBefore(leaf)) > 0)
     problem = explain(X509_V_ERR_CERT_NOT_YET_VALID, leaf);
   if (X509_cmp_current_time(X509_get0_notAfter(leaf)) < 0)
@@ -182,6 +183,7 @@ uint32_t Context::flags(uint32_t role) const {
 
 Status Context::build(uint32_t role, Part* out) const {
   out->cas = own(X509_STORE_new());
+  x509::use_go_rules(out->cas.get());
   for (const Owned<X509>& ca : material_->cas_of(role)) {
     if (X509_STORE_add_cert(out->cas.get(), ca.get()) != 1) throw std::bad_alloc();
   }
@@ -233,8 +235,9 @@ Verdict Context::verify_chain(Side side, const Certificates& chain) const {
     throw std::bad_alloc();
   }
   X509_VERIFY_PARAM_set_auth_level(X509_STORE_CTX_get0_param(check), kSecurityLevel);
-  // A trusted CA may be an intermediate one.  Its siblings are then not trusted.
-  X509_STORE_CTX_set_flags(check, X509_V_FLAG_PARTIAL_CHAIN);
+  X509_STORE_CTX_set_verify_cb(check, side == Side::kDialledPeer
+                                          ? x509::verify_as_go<XKU_SSL_SERVER>
+                                          : x509::verify_as_go<XKU_SSL_CLIENT>);
   if (X509_verify_cert(check) != 1) {
     ERR_clear_error();
     const int error = X509_STORE_CTX_get_error(check);
@@ -271,7 +274,7 @@ Verdict Context::identify(uint32_t role, X509* certificate) const {
   if (is_revoked(certificate)) return refusal(X509_V_ERR_CERT_REVOKED, certificate);
   // Only this tells a node from a client with a certificate of the same CA.
   if (role == KVS_TLS_PEERS && policy_->config.unnamed_peers &&
-      X509_check_purpose(certificate, X509_PURPOSE_SSL_SERVER, 0) != 1)
+      !x509::allows(certificate, XKU_SSL_SERVER))
     return refusal(X509_V_ERR_INVALID_PURPOSE, certificate);
   Result<std::string> principal = principal_of(certificate, role, *policy_);
   if (!principal) {

@@ -8,6 +8,8 @@
 #include <fmt/core.h>
 #include <fnmatch.h>
 
+#include "base/x509_rules.hpp"
+
 namespace kvstore::host::tls {
 namespace {
 
@@ -35,7 +37,7 @@ bool has_control_character(const std::string& text) {
 
 Result<Names> names_of(const X509* certificate) {
   Names names;
-  names.certificate = const_cast<X509*>(certificate);  // X509_check_host() does not change it
+  names.certificate = const_cast<X509*>(certificate);  // X509_check_ip_asc() does not change it
   const Owned<GENERAL_NAMES> alternative(static_cast<GENERAL_NAMES*>(
       X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr)));
   for (int i = 0; i < sk_GENERAL_NAME_num(alternative.get()); ++i) {
@@ -153,16 +155,8 @@ std::string text_of(const ASN1_STRING* string) {
 }
 
 bool is_for_host(X509* certificate, const std::string& host) {
-  constexpr unsigned kFlags =
-      X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS;
   const int as_address = X509_check_ip_asc(certificate, host.c_str(), 0);
-  if (as_address >= 0) return as_address == 1;
-  const auto has_host = [&](size_t size) {
-    return X509_check_host(certificate, host.c_str(), size, kFlags, nullptr) == 1;
-  };
-  // To OpenSSL, a leading dot would mean any subdomain.
-  if (host.starts_with('.')) return false;
-  return has_host(host.size()) || (host.ends_with('.') && has_host(host.size() - 1));
+  return as_address >= 0 ? as_address == 1 : x509::has_host_name(certificate, host);
 }
 
 Result<std::string> principal_of(const X509* certificate, uint32_t role, const Policy& policy) {

@@ -17,6 +17,8 @@ namespace {
 void filter(const char* option, const std::string& pattern, bool keep_matches,
             std::vector<Case>* cases) {
   if (pattern.empty()) return;
+  if (pattern.size() > 1024)  // regcomp() recurses
+    throw std::runtime_error(std::string(option) + " has more than 1024 bytes");
   regex_t regex;
   if (const int error = ::regcomp(&regex, pattern.c_str(), REG_EXTENDED | REG_NOSUB)) {
     char reason[128];

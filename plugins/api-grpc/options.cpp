@@ -21,6 +21,7 @@ const char kOptionsSchema[] = R"json({
     "max_txn_operations": {"type": "integer", "minimum": 1, "maximum": 10000,
       "description": "A lower limit than limits.txn_operations_max for the operations in one branch of etcd's Txn."},
     "max_memory_bytes": {"type": "integer", "minimum": 1048576, "maximum": 68719476736, "default": 536870912,
+      "x-memory-divisor": 16,
       "description": "Memory for the calls in progress and their messages."},
     "event_loops": {"type": "integer", "minimum": 0, "maximum": 64, "default": 0,
       "description": "Number of event loop threads. 0 means half the cores, at least 1 and at most 4."},

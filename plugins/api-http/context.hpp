@@ -6,6 +6,7 @@
 #include "exchange.hpp"
 #include "options.hpp"
 #include "params.hpp"
+#include "shared_texts.hpp"
 #include "stats/sampler.hpp"
 #include "tickets.hpp"
 
@@ -24,6 +25,7 @@ class Context : public api::Context {
   const Config& config;
   const StatsSampler stats;
   Tickets tickets;
+  SharedTexts texts{this};
   std::atomic<uint32_t> sync_waiters{0};  // health requests waiting for this node to catch up
 };
 

@@ -12,6 +12,7 @@ namespace {
 
 constexpr size_t kParsedOnLoopBytesMax = 64 << 10;
 constexpr size_t kBodyPieceBytes = 256 << 10;
+constexpr size_t kSourcePieceBytes = 1 << 20;
 
 ApiError body_too_large(uint64_t limit) {
   return ApiError(413, "too_large",
@@ -27,7 +28,8 @@ Exchange::Exchange(Service* service, net::HttpSession* session)
       head_(session->head()),
       remote_address_(session->context().remote_address),
       principal_(session->context().principal),
-      request_(*head_) {
+      request_(*head_),
+      source_charge_(service) {
   request_.path = head_->path();
   request_.query = head_->query();
   request_.remote_address = remote_address_;
@@ -146,6 +148,7 @@ bool Exchange::begin_response(Response response) {
     send(std::move(response));
   } else {
     unsent_ = std::move(response);
+    if (admission_.body.is_held()) source_charge_.set(kSourcePieceBytes);
   }
   return unsent_.has_value();
 }
@@ -215,6 +218,7 @@ void Exchange::end() {
   count();
   admission_.permit.release();
   admission_.body.release();
+  source_charge_.set(0);
   cancel();
 }
 

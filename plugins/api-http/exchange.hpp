@@ -92,7 +92,8 @@ class Exchange final : public api::Call {
   std::string body_, next_piece_;
   Request request_;
   Admission admission_;
-  std::optional<Response> unsent_;  // of begin_response()
+  std::optional<Response> unsent_;   // of begin_response()
+  net::MemoryCharge source_charge_;  // of what the handler keeps to produce the pieces
   bool is_watch_ = false;
   bool has_counted_parts_ = false;
   int status_ = 400;  // for the metrics; 0: not to be counted

@@ -28,9 +28,11 @@ const char kConfigSchema[] = R"json({
     "max_connections_per_address": {"type": "integer", "minimum": 0, "maximum": 65536,
       "default": 0, "description": "Maximum number of open connections per client address. 0 means no limit."},
     "max_data_requests": {"type": "integer", "minimum": 1, "maximum": 65536, "default": 4096,
+      "x-memory-divisor": 262144,
       "description": "Maximum number of concurrent key-value requests. Further requests that may have to wait receive 429. Capped at 7/8 of max_connections."},
-    "max_body_bytes": {"type": "integer", "minimum": 16777216, "maximum": 68719476736,
+    "max_body_bytes": {"type": "integer", "minimum": 8388608, "maximum": 68719476736,
       "default": 1073741824,
+      "x-memory-divisor": 16,
       "description": "Maximum total size of the key-value request and response bodies in progress. Only bodies larger than 64 KiB count. Further requests with such bodies receive 429."},
     "max_parked_requests": {"type": "integer", "minimum": 1, "maximum": 65536,
       "description": "A former option. Raises max_data_requests to at least this value."},
@@ -95,6 +97,7 @@ Config parse_config(const kvs_slice& config_json, const kvs_limits& limits) {
   c.max_data_requests =
       std::max(options.number("max_data_requests"), options.number("max_parked_requests"));
   c.max_body_bytes = std::max(options.number("max_body_bytes"), options.number("max_parked_bytes"));
+  c.max_memory_bytes = c.max_body_bytes;
   c.max_waiting_requests = options.number("max_waiting_requests");
   c.max_watches = options.number("max_watches");
   c.max_key_bytes = options.number("max_key_bytes", limits.key_bytes_max);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include <sys/socket.h>
+
 namespace kvstore::net {
 namespace {
 
@@ -11,7 +13,9 @@ constexpr int kEvictionTries = 16;
 // reset the connection, and the client could lose that output.
 constexpr uint64_t kConnectionLingerMs = 3000;
 // How often to check whether a stalled client has left, or holds memory that is needed.
-constexpr uint64_t kStalledCheckMs = 1000;
+constexpr uint64_t kStalledCheckMs = 500;
+// While memory is short, a client that reads nothing for this long is disconnected.
+constexpr uint64_t kStalledMsMax = 1000;
 
 }  // namespace
 
@@ -127,7 +131,8 @@ bool Connection::serve() {
   const Socket::Io io = socket_.send(now_ns);
   if (io == Socket::Io::kOk) set_idle(false);  // it is the most recently active now
   const bool is_blocked = socket_.unsent() != 0;
-  buffer_charge_.set(socket_.input().size() + (is_blocked ? socket_.output()->capacity() : 0));
+  buffer_charge_.set(socket_.input().size() +
+                     (is_blocked ? socket_.output()->capacity() + 2 * kKernelUnsentBytes : 0));
   // Continue until the socket would block, or until the session has been asked for more output.
   if (io == Socket::Io::kOk && (was_blocked || is_blocked)) wake();
   if (phase_ == Phase::kFlushing && !is_blocked) {
@@ -151,7 +156,12 @@ bool Connection::schedule() {
     if (socket_.is_half_closed()) return false;
     due_ns = std::min(due_ns, after_ms(kStalledCheckMs));
   }
-  if (socket_.unsent() != 0 && is_send_late(&due_ns)) return false;
+  if (socket_.unsent() != 0 && is_send_late(&due_ns)) {
+    // The kernel would otherwise keep its part of the output for minutes.
+    constexpr linger kReset{.l_onoff = 1, .l_linger = 0};
+    ::setsockopt(fd(), SOL_SOCKET, SO_LINGER, &kReset, sizeof kReset);
+    return false;
+  }
   set_due(due_ns);
 
   const Session::State state = session_ != nullptr ? session_->state() : Session::State::kIdle;
@@ -171,9 +181,8 @@ bool Connection::is_send_late(uint64_t* due_ns) {
   const uint64_t limit_ns = socket_.send_timeout.wait(now_ns);
   const bool is_stalled = limit_ns <= now_ns;
   *due_ns = std::min({*due_ns, after_ms(kStalledCheckMs), is_stalled ? kNever : limit_ns});
-  if (is_memory_short(service())) {
-    return is_stalled || socket_.send_timeout.has_waited(now_ns, service().limits.send_timeout_ms);
-  }
+  if (is_memory_short(service()))
+    return is_stalled || socket_.send_timeout.has_waited(now_ns, kStalledMsMax);
   return is_stalled && (session_ == nullptr || !session_->lets_client_pause());
 }
 

@@ -6,7 +6,7 @@ namespace kvstore::net {
 namespace {
 
 // Pipelined requests are served, and pieces are accepted, until this many bytes are unsent.
-constexpr size_t kUnsentBytesMax = 64 << 10;
+constexpr size_t kUnsentBytesMax = 64 << 10, kScarceUnsentBytesMax = 8 << 10;
 
 }  // namespace
 
@@ -193,7 +193,8 @@ void HttpSession::end_response(bool is_complete) {
 }
 
 bool HttpSession::is_full() const {
-  return output_.size() + in_flight_bytes_ >= kUnsentBytesMax;
+  return output_.size() + in_flight_bytes_ >=
+         (is_memory_short_ ? kScarceUnsentBytesMax : kUnsentBytesMax);
 }
 
 void HttpSession::send(std::string* output, TransferTimeout* timeout) {
@@ -201,6 +202,7 @@ void HttpSession::send(std::string* output, TransferTimeout* timeout) {
   output->swap(output_);
   output_charge_.set(0);
   in_flight_bytes_ = output->size();
+  is_memory_short_ = is_memory_short(*context_.service);
   if (std::exchange(has_new_response_, false) || may_be_endless_) {
     *timeout = TransferTimeout(send_timeout_ms_, limits_.min_bytes_per_second);
   }

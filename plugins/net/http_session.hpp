@@ -118,7 +118,8 @@ class HttpSession : public Session {
   bool has_new_response_ = false;
   uint64_t send_timeout_ms_;
   std::string output_;
-  size_t in_flight_bytes_ = 0;  // that the connection has taken, and may not have sent
+  size_t in_flight_bytes_ = 0;    // that the connection has taken, and may not have sent
+  bool is_memory_short_ = false;  // at the last send(), so that is_full() changes only there
   MemoryCharge output_charge_;
 };
 

@@ -100,6 +100,8 @@ void Listener::on_turn(uint32_t) {
     } else if (socket.fd() >= 0) {
       const int on = 1;
       ::setsockopt(socket.fd(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+      ::setsockopt(socket.fd(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kKernelUnsentBytes,
+                   sizeof kKernelUnsentBytes);
       on_accept_(std::move(socket), Poco::Net::SocketAddress(address, length));
     } else if (errno != ECONNABORTED && errno != EINTR) {
       return accept_failed(errno);

@@ -18,23 +18,16 @@ constexpr size_t kKeptFieldsBytesMax = 1024;
 constexpr size_t kPocoValueBytesMax = 8192;
 
 // Fields that a server interprets and that would be ambiguous if repeated.
-constexpr std::string_view kSingleFields[] = {"Content-Length",
-                                              "Transfer-Encoding",
-                                              "Host",
-                                              "Content-Type",
-                                              "Content-Encoding",
-                                              "If-Match",
-                                              "If-None-Match",
-                                              "Authorization",
-                                              "Expect",
-                                              "Connection",
-                                              "Origin",
-                                              "Idempotency-Key",
-                                              "Idempotency-Revision",
-                                              "X-Kvstore-Cluster",
-                                              "Last-Event-ID",
-                                              "Sec-Fetch-Site",
-                                              "Sec-Fetch-Mode"};
+constexpr std::string_view kSingleFields[] = {
+    "Content-Length",  "Transfer-Encoding",    "Host",
+    "Content-Type",    "Authorization",        "Origin",
+    "Idempotency-Key", "Idempotency-Revision", "X-Kvstore-Cluster",
+    "Last-Event-ID",   "Sec-Fetch-Site",       "Sec-Fetch-Mode"};
+// Lists that a server interprets.  Several lines mean the same as one (RFC 9110, 5.3).
+constexpr const char* kListFields[] = {
+    "Accept",     "Accept-Encoding",  "Access-Control-Request-Headers",
+    "Connection", "Content-Encoding", "Expect",
+    "If-Match",   "If-None-Match"};
 
 HttpError refused(int status, const std::string& message) {
   return HttpError(status, status == 400 ? "bad_request" : "refused", message);
@@ -72,6 +65,18 @@ bool is_host(std::string_view text) {
 // Most clients use the standard spelling, and an exact comparison is faster.
 bool is_same_name(std::string_view a, std::string_view b) {
   return a.size() == b.size() && (a == b || sdk::equal_ignoring_case(a, b));
+}
+
+// Returns the number of items in a list that equal `token`, and the number of all items.
+std::pair<size_t, size_t> count_token(std::string_view list, std::string_view token) {
+  std::pair<size_t, size_t> counts;
+  while (!list.empty()) {
+    const std::string_view item = list.substr(0, list.find(','));
+    list.remove_prefix(std::min(list.size(), item.size() + 1));
+    counts.first += sdk::equal_ignoring_case(sdk::trim(item), token) ? 1U : 0U;
+    ++counts.second;
+  }
+  return counts;
 }
 
 // Takes a line off the front, without its CRLF.
@@ -196,11 +201,16 @@ void RequestHead::parse(std::string_view head) {
   setVersion(text.assign(version));
   text = kept_fields_;
   kept_fields_.clear();
-  if (text.empty() || !update_values(text, rest)) read_fields(rest);
+  const bool is_updated = !text.empty() && update_values(text, rest);
+  if (!is_updated) read_fields(rest);
+  const bool has_joined = !is_updated && join_lists();
   take_connection();
   take_length();
   take_expect();
-  if (rest.size() <= kKeptFieldsBytesMax) kept_fields_ = rest;
+  // RFC 9110, 14.5: the body would replace the whole value.
+  if (has("Content-Range"))
+    throw refused(400, "Content-Range is not supported: send the whole value");
+  if (rest.size() <= kKeptFieldsBytesMax && !has_joined) kept_fields_ = rest;
 }
 
 // Often only a length or a trace id has changed. Returns false if the names differ too.
@@ -235,9 +245,27 @@ void RequestHead::read_fields(std::string_view fields) {
   }
 }
 
+// Returns true if any list had several lines.
+bool RequestHead::join_lists() {
+  bool has_joined = false;
+  for (const char* name : kListFields) {
+    const auto has_name = [name](const auto& field) { return is_same_name(field.first, name); };
+    if (std::count_if(begin(), end(), has_name) < 2) continue;
+    std::string list;
+    for (const auto& field : *this) {
+      if (has_name(field)) list.append(list.empty() ? "" : ", ").append(field.second);
+    }
+    erase(name);
+    add(name, list);
+    has_joined = true;
+  }
+  return has_joined;
+}
+
 void RequestHead::take_connection() {
-  keep_alive_ =
-      http_1_1() ? getKeepAlive() : sdk::equal_ignoring_case(get(CONNECTION, EMPTY), "keep-alive");
+  const std::string_view options = field_of(*this, CONNECTION);
+  keep_alive_ = count_token(options, "close").first == 0 &&
+                (http_1_1() || count_token(options, "keep-alive").first != 0);
   const auto host = find(HOST);
   if (host == end() && http_1_1()) throw refused(400, "header field Host is missing");
   if (host != end() && !is_host(host->second)) {
@@ -265,7 +293,9 @@ void RequestHead::take_length() {
 void RequestHead::take_expect() {
   expects_continue_ = false;
   if (!has(EXPECT)) return;
-  if (!getExpectContinue()) throw refused(417, "the only expectation supported is 100-continue");
+  const auto [known, all] = count_token(field_of(*this, EXPECT), "100-continue");
+  if (known == 0 || known != all)
+    throw refused(417, "the only expectation supported is 100-continue");
   expects_continue_ = http_1_1();
 }
 

@@ -52,6 +52,7 @@ class RequestHead final : public Poco::Net::HTTPRequest {
  private:
   bool update_values(std::string_view old_fields, std::string_view fields);
   void read_fields(std::string_view fields);
+  bool join_lists();
   void take_connection();
   void take_length();
   void take_expect();

@@ -13,6 +13,10 @@
 
 namespace kvstore::net {
 
+// Limits the output that the kernel holds for a client that does not read.  It is otherwise several
+// MiB, and counts against the node's cgroup.
+inline constexpr int kKernelUnsentBytes = 32 << 10;
+
 // Owns the descriptor. One thread at a time.
 //
 // With TLS, the first byte from the client selects the protocol, and receive() runs the handshake.

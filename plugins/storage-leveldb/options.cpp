@@ -12,11 +12,13 @@ const char kConfigSchema[] = R"json({
   "properties": {
     "write_buffer_bytes": {
       "type": "integer", "minimum": 65536, "maximum": 1073741824, "default": 33554432,
+      "x-memory-divisor": 64,
       "description": "Size of a memtable. Up to two exist at a time. The state also has two change buffers of half this size."
     },
     "block_cache_bytes": {
       "type": "integer", "minimum": 65536, "maximum": 68719476736,
       "x-defaults": {"log": 8388608, "state": 67108864},
+      "x-memory-divisor": 32,
       "description": "Size of the block cache. The state also caches the keys that it writes, in half this size."
     },
     "max_file_bytes": {
@@ -29,6 +31,7 @@ const char kConfigSchema[] = R"json({
     },
     "open_files_max": {
       "type": "integer", "minimum": 32, "maximum": 50000, "default": 1000, "x-descriptors": 2,
+      "x-memory-divisor": 1048576,
       "description": "Maximum number of open table files, but LevelDB allows itself 64. As many descriptors again are set aside for value files."
     },
     "bloom_bits": {

@@ -33,8 +33,8 @@ class WriteBack {
   static constexpr size_t kRangesMax = 128;
   static constexpr size_t kRangesDuringFlushMax = 16 * kRangesMax;
   // Views may keep flushed buffers in memory up to the larger of these two limits.
-  static constexpr uint64_t kPinnedBuffersMax = 32;
-  static constexpr uint64_t kPinnedBytesMin = 256u << 20;
+  static constexpr uint64_t kPinnedBuffersMax = 16;
+  static constexpr uint64_t kPinnedBytesMin = 32u << 20;
 
   // A buffer is flushed at half the size of a memtable.  That is at most `buffer_bytes`.
   WriteBack(uint64_t buffer_bytes, uint64_t cache_bytes, sdk::FailureLatch* latch);

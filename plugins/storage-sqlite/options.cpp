@@ -11,10 +11,12 @@ const char kConfigSchema[] = R"json({
     "cache_bytes": {
       "type": "integer", "minimum": 262144, "maximum": 68719476736,
       "x-defaults": {"log": 8388608, "state": 67108864},
+      "x-memory-divisor": 16,
       "description": "Page cache size of the writer."
     },
     "reader_cache_bytes": {
       "type": "integer", "minimum": 65536, "maximum": 1073741824, "default": 2097152,
+      "x-memory-divisor": 1024,
       "description": "Page cache size of each reader connection."
     },
     "readers_idle": {

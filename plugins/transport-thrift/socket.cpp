@@ -107,8 +107,11 @@ int connect_to(const sdk::SocketAddress& address, uint32_t timeout_ms, int wake_
 }
 
 Listener listen_on(const Address& address) {
-  const auto found = sdk::HostAddresses(address.host, address.port).find(kListenLookupLimit);
+  auto found = sdk::HostAddresses(address.host, address.port).find(kListenLookupLimit);
   if (found.addresses.empty()) throw sdk::Error(KVS_E_INVALID, address.text() + ": " + found.error);
+  // IPv4 comes first, as in etcd and in the APIs, because others dial "localhost" as 127.0.0.1.
+  std::ranges::stable_partition(
+      found.addresses, [](const sdk::SocketAddress& at) { return at.get()->sa_family == AF_INET; });
   int error = 0;
   for (const sdk::SocketAddress& at : found.addresses) {
     const bool v6 = at.get()->sa_family == AF_INET6;

@@ -35,6 +35,8 @@ def default_of(schema: Schema) -> str:
     text = f"`{json.dumps(schema['default'])}`" if "default" in schema else ""
     for name, value in schema.get("x-compatibility", {}).items():
         text += f"; `{json.dumps(value)}` with `--compatibility {name}`"
+    if "x-memory-divisor" in schema:
+        text += f", at most 1/{schema['x-memory-divisor']} of the memory budget"
     return text
 
 

@@ -24,13 +24,15 @@ from harness.relay import Relay
 RCLONE = """#!/bin/bash
 operation=$1
 while [ "$1" != -- ]; do shift; done
+[ $operation != copyto ] || shift
 path=${2#remote:}
+[ $operation != backend ] || exec echo '{"Features": {"BucketBased": false, "Move": true}}'
 . "$(dirname "$0")/hook"
 eval "$HOOK"
 case $operation in
   lsf) [ -e "$path" ] || exit 3; [ -d "$path" ] && name=%P || name=%f
        find "$path" -ignore_readdir_race -type f -printf "%s;$name\\n" ;;
-  rcat) mkdir -p "${path%/*}"; cat > "$path" ;;
+  copyto) mkdir -p "${path%/*}"; cat > "$path" ;;
   cat) cat "$path" ;;
   moveto) mv "$path" "${3#remote:}" ;;
   delete) cd "$path" && xargs rm -f ;;
@@ -60,7 +62,7 @@ class ScriptedAgent(Agent):
         """Uploads of such files hang.  Yields a function that waits for the first of them."""
         gate, reached = self.bin / "gate", self.bin / "reached"
         gate.touch()
-        self.hook(f'[[ $operation$path == rcat*{suffix}.* ]] && touch {reached} && '
+        self.hook(f'[[ $operation$path == copyto*{suffix}.* ]] && touch {reached} && '
                   f'while [ -e {gate} ]; do sleep 0.05; done')
         try:
             yield lambda: self.wait_until("the upload", reached.exists)
@@ -104,7 +106,7 @@ def release_key(node):
 
 
 def test_kill_at_each_step():
-    steps = [("rcat", ""), ("rcat", 'mkdir -p "${path%/*}"; head -c 20 > "$path";'), ("cat", ""),
+    steps = [("copyto", ""), ("copyto", 'mkdir -p "${path%/*}"; head -c 20 > "$path";'), ("cat", ""),
              ("moveto", ""), ("moveto", 'mv "$path" "${3#remote:}";')]
     with Cluster(settings=CALM) as cluster:
         node, agent = cluster[0], ScriptedAgent(cluster)
@@ -250,7 +252,7 @@ def test_earlier_state_whose_revision_has_passed_the_backup():
 
 
 def test_standby_replaces_an_agent_that_cannot_store():
-    for hook in ("[ $operation = rcat ] && exit 1", "[[ $path == *.changes.* ]] && exec sleep 1000",
+    for hook in ("[ $operation = copyto ] && exit 1", "[[ $path == *.changes.* ]] && exec sleep 1000",
                  "[[ $path == *.snapshot.* ]] && exit 1", "[[ $path == *.snapshot.* ]] && exec sleep 1000"):
         with Cluster(settings=CALM) as cluster, ScriptedAgent(cluster, "--base", "1s") as first:
             first.wait_until("a change file", lambda: list(first.destination.glob("*/*.changes")))
@@ -272,7 +274,7 @@ def test_standby_replaces_an_agent_that_cannot_store():
 def test_new_agent_survives_one_failed_upload():
     with Cluster(settings=CALM) as cluster:
         agent = ScriptedAgent(cluster)
-        agent.hook(f"[ $operation = rcat ] && mkdir {cluster.dir}/failed && exit 1")
+        agent.hook(f"[ $operation = copyto ] && mkdir {cluster.dir}/failed && exit 1")
         with agent:
             agent.wait_saved()
         assert (cluster.dir / "failed").exists()
@@ -281,7 +283,7 @@ def test_new_agent_survives_one_failed_upload():
 def test_slow_uploads_do_not_keep_handing_over():
     with Cluster(settings=CALM) as cluster, ScriptedAgent(cluster) as agent:
         agent.wait_saved()
-        agent.hook("[[ $operation$path == rcat*.changes.* ]] && sleep 3.5")
+        agent.hook("[[ $operation$path == copyto*.changes.* ]] && sleep 3.5")
         for value in ("first", "second"):
             agent.wait_saved(put(cluster[0], "k", value))
         agent.hook("")

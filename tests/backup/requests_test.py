@@ -127,7 +127,7 @@ def test_agent_without_the_key_on_storage_that_finds_nothing():
                 (lambda *_: not any(request.startswith("PUT") for request in store.requests) and 404,
                  "pass --key-file"),
                 (lambda _, method, __: method == "GET" and 404, "was not listed"),
-                (lambda *_: 404, "rclone rcat")):
+                (lambda *_: 404, "rclone copyto")):
             store.fail(fault)
             with Agent(cluster, store.remote, env=store.env) as agent:
                 assert agent.exits_before("writing backups") and message in agent.log()

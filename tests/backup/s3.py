@@ -40,7 +40,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.command != "HEAD":
             self.wfile.write(data[:len(data) // 2] if fault == CUT else data)
 
-    do_GET = do_HEAD = do_PUT = do_DELETE = serve
+    do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = serve
 
     def execute(self, body):
         """Returns the status, the body and the headers of the response."""
@@ -56,12 +56,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if not key:
             return 200, self.listing(dict(urllib.parse.parse_qsl(url.query))), {}
         file, response = root / key, b""
+        if self.command == "POST":  # begins a multipart upload, whose parts the test must fail
+            return 200, b"<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>", {}
         if self.command == "DELETE":
             file.unlink(missing_ok=True)
             return 204, b"", {}
         if source := self.headers.get("x-amz-copy-source"):
             body = (root / urllib.parse.unquote(source).lstrip("/").removeprefix(BUCKET + "/")).read_bytes()
             response = b"<CopyObjectResult></CopyObjectResult>"
+        if self.command == "PUT" and self.server.has_object_lock and not (source or self.headers["Content-MD5"]):
+            return 400, b"InvalidRequest", {}
         if self.command == "PUT":
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_bytes(body)
@@ -88,6 +92,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 class Store(http.server.ThreadingHTTPServer):
     """`remote` is a destination for the backup commands, and `folder` has its files."""
+
+    has_object_lock = False  # AWS then demands a checksum for each upload
 
     def __init__(self, root, host="127.0.0.1"):
         super().__init__((host, 0), Handler)

@@ -90,3 +90,48 @@ def test_the_result_of_a_check_follows_its_warnings():
         output = subprocess.check_output([BUILD.resolve() / "bin/kvstore-etcd", "--check-config", "--snapshot-count=5"],
                                          stderr=subprocess.STDOUT, text=True)
         assert "has no effect" in output and output.endswith("the configuration is valid\n"), output
+
+
+def test_contradictions_and_missing_values():
+    with server() as cli:
+        cli.each("keyspace create a", "keyspace create b", "put k v", "snapshot save file")
+        for line, message in {
+                "backup prune --from . --keep daily=30,daily=1": "two rules for daily",
+                "keyspace update a": "--replicas",
+                "keyspace delete a --keyspace b": "contradicts",
+                "put k v --if-absent --if-revision 2": "contradicts",
+                "put k --request-id --if-absent v": "--request-id has no value",
+                "put k v --ttl 1m --ttl 2m": "--ttl is given more than once",
+                "delete k --dry-run --dry-run=false": "both on and off",
+                "delete --prefix= k": "--prefix",
+                "get k --output=": "the path is empty",
+                "snapshot save other --key-file ''": "the path is empty",
+                "lock '' -- true": "the key is empty",
+                "lock l sleep 0 --timeout 1m": "put -- before the command",
+                "history --from-revision 3 --revision 2": "--from-revision is above",
+                "audit file --since 1h --until 2h": "--since is after",
+                "role add r --read a/ --access write --prefix a/": "repeats the prefix",
+                "bench --mix get=0,get=100": "at most once",
+                "bench --theta 2 --distribution uniform": "needs --distribution zipfian",
+                "watch k --revision 2": "did you mean '--from-revision'"}.items():
+            cli(line, 2)
+            assert message in cli.err, (line, cli.err)
+        cli("snapshot status file --cluster 00000000-0000-4000-8000-000000000000", 5)
+        assert "not of --cluster" in cli.err
+        cli("bench --keyspace missing --count 1 --warmup 0", 1)
+        assert "'keyspace list'" in cli.err
+        equal(cli("get k --output -"), "v")
+        equal(cli("list k --prefix --keys-only"), "k\n")
+        for flags, message in {
+                "--data-dir --bootstrap": "--data-dir has no value",
+                "--bootstrap --bootstrap=false": "both on and off",
+                "--salvage file": "cannot be combined",
+                "--initial-members n=127.0.0.1:1,m=127.0.0.1:1": "the address of another member"}.items():
+            done = check_config(cli, *flags.split())
+            assert done.returncode == 2 and message in done.stderr, done
+
+
+def test_settings_are_shown_exactly():
+    with server() as cli:
+        cli("keyspace create a --history-keep-time 500ms")
+        assert "500 ms" in cli("keyspace get a")

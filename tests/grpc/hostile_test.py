@@ -199,9 +199,9 @@ def test_decode_amplification():
         for stream in [client.start(TXN, framed(b"\x0a\0" * 100_000)) for _ in range(10)]:
             assert client.finish(stream).code != "OK"
         nested = inner = pb.TxnRequest()
-        for _ in range(60):
+        for _ in range(140):
             inner = inner.success.add().request_txn
-        equal(client.call(TXN, framed(nested)).code, "INTERNAL")
+        equal(client.call(TXN, framed(nested)).code, "INVALID_ARGUMENT")
 
 
 def test_connection_limit():

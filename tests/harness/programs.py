@@ -11,7 +11,7 @@ def run_client(node, *arguments, code=0, port=None, others=()):
         [CLIENT, "--server=" + ",".join(f"127.0.0.1:{one}" for one in ports),
          f"--timeout={TIMEOUT}s", *map(str, arguments)],
         capture_output=True, text=True, timeout=4 * TIMEOUT, check=False)
-    assert done.returncode == code, done
+    assert code in (done.returncode, None), done
     return done
 
 

@@ -48,7 +48,12 @@ def _open_files(pid):
 
 
 class Peers(contextlib.ExitStack):
-    """Relays the traffic between the nodes of a cluster that has not started.  That of `cut_off` waits."""
+    """Relays the traffic between the nodes of a cluster that has not started.  That of `cut_off` waits.
+
+    With `only_outgoing`, the connections that other nodes open to it still work.
+    """
+
+    only_outgoing = False
 
     def __init__(self, cluster):
         super().__init__()
@@ -70,7 +75,7 @@ class Peers(contextlib.ExitStack):
 
         def hold(pieces):
             for piece in pieces:
-                while (node := self.cut_off) and (node is target or comes_from(node)):
+                while (node := self.cut_off) and (not self.only_outgoing if node is target else comes_from(node)):
                     time.sleep(0.05)
                 yield piece
         link.forward(hold, hold)

@@ -286,8 +286,7 @@ def test_client_input():
             *file_rows("txn", 8 * MIB, txn, r"than \d+ bytes"),
             Row("txn, depth", 64, "levels", lambda n: txn(file(deep(n, b'{"then":', b"}"))), "nesting", [64, MIB]),
             within("txn, list", 2_700_000, "items", lambda n: txn(file(repeat(n, b"{},", b'{"then":[', b"{}]}")))),
-            Row("import, entry", 96 * MIB, "bytes", lambda n: load("-", repeat(n, head=b'{"key":"k","text":"')),
-                "has more than", [97 * MIB, 9600 * MIB]),
+            within("import, entry", 30 * MIB, "bytes", lambda n: load("-", repeat(n, head=b'{"key":"k","text":"'))),
             Row("import, endless", KIB * MIB, "bytes", lambda n: load("/dev/zero"), "entry 1", [0]),
             *(Row(f"import, depth, {name}", 8, "levels", lambda n, head=head: load(file(deep(n, head))), "entry 1",
                   [9, MIB]) for name, head in (("kvstore", b'{"key":'), ("Consul", b""), ("etcd", b'{"header":'))),
@@ -297,15 +296,13 @@ def test_client_input():
             *file_rows("--key-file", 64 * KIB, command("snapshot save out --key-file"), SECRET),
             *(Row(f"--tls, {name}", 16 * MIB, "bytes", lambda n, name=name: [*secure, changed(user, name, b"", n)],
                   "16 MiB|in PEM format") for name in ("ca.crt", "client.crt", "client.key", "crl.pem")),
-            Row("--tls-ca, pipe", 16 * MIB, "bytes",
-                lambda n: [*secure, user, "--tls-ca=/dev/stdin", repeat(n // 2 + 1, b"a\n")], "16 MiB"),
+            *file_rows("--tls-ca", 16 * MIB, lambda path: [*secure, user, "--tls-ca", path], "16 MiB"),
             *file_rows("cert show", 16 * MIB, command("cert show"), "16 MiB"),
-            *file_rows("audit, first line", MIB, command("audit"), None),
-            Row("audit, later line", MIB, "bytes", lambda n: ["audit", file(b'{"ts":"1"}\n', n)], None,
-                [2 * MIB, KIB * MIB]),
+            *file_rows("audit, first line", 4 * MIB, command("audit"), None),
+            Row("audit, later line", 4 * MIB, "bytes", lambda n: ["audit", file(b'{"ts":"1"}\n', n + 11)], "longer"),
             within("audit, depth", MIB // 4, "levels", lambda n: ["audit", file(deep(n, b'{"ts":"1","args":', b"}"))]),
-            Row("audit, list", MIB, "bytes", lambda n: ["audit", file(repeat(n // 3, b"{},", b'{"ops":[', b"0]}"))],
-                None, [MIB, 20 * MIB])])
+            Row("audit, list", 4 * MIB, "bytes", lambda n: ["audit", file(repeat(n // 3, b"{},", b'{"ops":[', b"0]}"))],
+                "longer than", [4 * MIB, 20 * MIB])])
 
 
 def test_client_snapshots():
@@ -406,8 +403,8 @@ def test_client_responses():
             *(Row(f"response, depth, {command}", 64, "levels", lambda n, command=command: answer(
                 command, n, b"[", body + b'{"a":', b"]" * n + b"}"), "not a valid|JSON", [64, MIB])
               for command in ("cluster-status", "user list")),
-            Row("response, elements", MIB, "elements", lambda n: answer(
-                "cluster-status", n, b"{},", body + b'{"a":[', b"0]}"), "not a valid", [MIB, 8_000_000])])
+            Row("response, elements", 4 * MIB, "elements", lambda n: answer(
+                "cluster-status", n, b"{},", body + b'{"a":[', b"0]}"), "not a valid", [4 * MIB, 40 * MIB])])
         listener.shutdown(socket.SHUT_RDWR)
 
 

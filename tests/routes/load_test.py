@@ -178,3 +178,10 @@ def test_limits_are_reloaded_and_select_their_keyspace():
         file.write_text("{}")
         node.reload()
         equal(write_twice("events"), ["ok", "ok"])
+
+
+def test_each_operation_of_a_batch_counts():
+    with Cluster(settings={"load.limits": [{"calls_per_second": 10}]}) as cluster:
+        batch = {"operations": [{"op": "put", "key": f"k{i}", "text": "v"} for i in range(1000)]}
+        ok(cluster[0], "POST", "/batch", batch)
+        equal(cluster[0].http("PUT", "/api/v1/kv/a", "v")[0], 429)

@@ -117,6 +117,31 @@ void cut_chain(Chain* chain, FunctionRef<bool(const ChangeFile&)> is_enough) {
   if (last != chain->changes.end()) chain->changes.erase(std::next(last), chain->changes.end());
 }
 
+// Keeps the files up to the first that certainly ends after the time.  The next file may begin in
+// the millisecond in which one ends, and a later file may show that a clock was ahead.
+void cut_at_time(Chain* chain, uint64_t time_ms) {
+  uint64_t before_ms = chain->base.time_ms, late_ms = 0;
+  size_t count = chain->changes.size();
+  for (size_t i = 0; i < chain->changes.size(); ++i) {
+    const uint64_t file_ms = chain->changes[i].time_ms;
+    if (late_ms != 0 && (!precedes(file_ms, late_ms) || precedes(file_ms, before_ms))) continue;
+    late_ms = file_ms > time_ms ? file_ms : 0;
+    count = late_ms != 0 ? i + 1 : chain->changes.size();
+    if (late_ms == 0) before_ms = std::max(before_ms, file_ms);
+  }
+  chain->changes.resize(count);
+}
+
+// A base has the time of one node, whose clock may be behind those of the files around it.
+bool is_later_than_it_says(const std::vector<ChangeFile>& changes, const BaseFile& base,
+                           uint64_t time_ms) {
+  const auto next = std::ranges::find_if(
+      changes, [&](const ChangeFile& file) { return file.extends(base.revision); });
+  return next != changes.begin() && next != changes.end() &&
+         precedes(time_ms, std::prev(next)->time_ms) &&
+         !precedes(next->time_ms, std::prev(next)->time_ms);
+}
+
 }  // namespace
 
 std::string time_text(uint64_t ms) {
@@ -165,7 +190,7 @@ uint64_t Chain::last_time_ms() const {
 Chain Catalog::chain_of(const BaseFile& base) const {
   Chain chain{base, {}};
   for (const ChangeFile& file : changes) {
-    if (!file.extends(chain.last_revision())) continue;
+    if (!file.extends(chain.last_revision()) || file.bytes == 0) continue;
     if (file.first > chain.last_revision() + 1) break;
     chain.changes.push_back(file);
   }
@@ -175,6 +200,7 @@ Chain Catalog::chain_of(const BaseFile& base) const {
 std::vector<Period> Catalog::periods() const {
   std::vector<Period> out;
   for (const BaseFile& base : bases) {
+    if (base.bytes == 0) continue;
     if (!out.empty() && base.revision <= out.back().last_revision) {
       out.back().last_time_ms = std::max(out.back().last_time_ms, base.time_ms);
       continue;
@@ -204,12 +230,12 @@ Result<Chain> Catalog::chain_to_revision(uint64_t revision) const {
 }
 
 Result<Chain> Catalog::chain_to_time(uint64_t time_ms) const {
-  const auto base = std::find_if(bases.rbegin(), bases.rend(),
-                                 [&](const BaseFile& file) { return file.time_ms <= time_ms; });
+  const auto base = std::find_if(bases.rbegin(), bases.rend(), [&](const BaseFile& file) {
+    return file.time_ms <= time_ms && !is_later_than_it_says(changes, file, time_ms);
+  });
   if (base != bases.rend()) {
     Chain chain = chain_of(*base);
-    // The next file may begin in the millisecond in which one ends.
-    cut_chain(&chain, [&](const ChangeFile& file) { return file.time_ms > time_ms; });
+    cut_at_time(&chain, time_ms);
     // A later base proves that nothing changed between the end of the chain and that base.
     const bool is_continued =
         base != bases.rbegin() && std::prev(base)->revision <= chain.last_revision();

@@ -15,6 +15,11 @@ namespace kvstore::backup {
 // Formats a time as "2026-03-01T12:00:00.000Z".
 std::string time_text(uint64_t ms);
 
+// Returns true if `a_ms` is earlier than `b_ms` by more than good clocks differ.
+constexpr bool precedes(uint64_t a_ms, uint64_t b_ms) {
+  return a_ms + 2'000 < b_ms;
+}
+
 bool is_cluster_id(Bytes text);
 bool is_backup_name(Bytes text);
 
@@ -110,7 +115,7 @@ struct Catalog {
     return cluster + "/" + file.name();
   }
 
-  // The longest chain that begins with `base`.
+  // The longest chain that begins with `base`.  An empty file is a gap.
   Chain chain_of(const BaseFile& base) const;
   // Oldest first.  There is a gap between any two of them.
   std::vector<Period> periods() const;
@@ -119,7 +124,7 @@ struct Catalog {
   // chain may contain later changes.  NOT_FOUND names the nearest periods that can be restored.
   Result<Chain> newest_chain() const;
   Result<Chain> chain_to_revision(uint64_t revision) const;
-  // The state consists of the changes before the first one whose time is above `time_ms`.
+  // The chain also has the files that show which changes precede `time_ms`.
   Result<Chain> chain_to_time(uint64_t time_ms) const;
 };
 

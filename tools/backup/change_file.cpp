@@ -238,6 +238,9 @@ Status ChangeReader::State::take_records(Bytes piece, ChangeSink sink) {
   while (rest.size() >= kSizeBytes) {
     const size_t size = Decoder(rest).u32();
     if (size > kRecordBytesMax) return corrupt(fmt::format("a record claims {} bytes", size));
+    // Do not collect a gigabyte of zeros first.
+    if (rest.size() > kSizeBytes && rest[kSizeBytes] == 0)
+      return corrupt("unexpected record of type 0");
     if (rest.size() < kSizeBytes + size) break;
     if (Status s = take_record(rest.substr(kSizeBytes, size), sink); !s.ok()) return s;
     if (!has_trailer) hash.add(rest.substr(0, kSizeBytes + size));

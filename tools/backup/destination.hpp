@@ -26,7 +26,9 @@ struct StoredFile {
 class Destination {
  public:
   // `text` is a directory or "rclone:REMOTE:PATH".  Does no I/O.  INVALID for any other URL.
-  static Result<std::unique_ptr<Destination>> open(const std::string& text);
+  // A directory fails while nothing is mounted at `mount_point`, unless that is empty.
+  static Result<std::unique_ptr<Destination>> open(const std::string& text,
+                                                   const std::string& mount_point = "");
   virtual ~Destination() = default;
 
   // The destination for messages, without the parameters of an rclone remote, which may be secret.
@@ -42,9 +44,11 @@ class Destination {
   }
   // NOT_FOUND only if the file is known not to exist.
   virtual Status read(const std::string& path, ByteSink sink) = 0;
-  // Stores the file under a temporary name, reads it back, compares it and renames it.  A file with
-  // the name `path` is therefore complete and durable.  Replaces an existing file.
+  // Stores the file, reads it back and compares it.  A file with the name `path` is always
+  // complete.  Replaces an existing file.
   Status put(const std::string& path, const ScratchFile& file);
+  // Returns false if a file may lose its content in a power cut, shortly after put().
+  virtual bool is_durable() const { return true; }
   // Succeeds for files that do not exist.
   virtual Status remove(const std::vector<std::string>& paths) = 0;
 
@@ -56,7 +60,9 @@ class Destination {
   const std::atomic<bool>& cancelled() const { return cancelled_; }
 
  private:
-  // Both make their effect durable.  write() creates the folder if necessary.  `bytes` is the size
+  // Returns true if a file appears only when write() has sent all of it.
+  virtual Result<bool> writes_atomically() { return false; }
+  // write() creates the folder if necessary.  `bytes` is the size
   // of the file.
   virtual Status write(const std::string& path, const ScratchFile& file) = 0;
   virtual Status rename(const std::string& from, const std::string& to, uint64_t bytes) = 0;

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "backup/catalog.hpp"
+#include "backup/mounts.hpp"
 #include "common/durable_output.hpp"
 
 namespace kvstore::backup {
@@ -15,6 +16,7 @@ namespace fs = std::filesystem;
 Result<std::vector<StoredFile>> Directory::list() {
   std::vector<StoredFile> files;
   if (Status s = list_folder("", &files); !s.ok()) return s;
+  if (Status s = files.empty() ? check_mounted(root_, mount_point_) : Status(); !s.ok()) return s;
   return files;
 }
 
@@ -54,6 +56,7 @@ Status Directory::read(const std::string& path, ByteSink sink) {
 
 Status Directory::write(const std::string& path, const ScratchFile& file) {
   const fs::path full = root_ / path;
+  if (Status s = check_mounted(root_, mount_point_); !s.ok()) return s;
   if (Status s = tools::make_folders(full.parent_path()); !s.ok()) return s;
   const Descriptor fd(::open(full.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
   if (fd.get() < 0) return file_error(full);

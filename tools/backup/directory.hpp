@@ -9,7 +9,8 @@ namespace kvstore::backup {
 
 class Directory final : public Destination {
  public:
-  explicit Directory(const std::string& path) : Destination(path), root_(path) {}
+  explicit Directory(const std::string& path, std::string mount_point = "")
+      : Destination(path), root_(path), mount_point_(std::move(mount_point)) {}
 
   Result<std::vector<StoredFile>> list() override;
   Status read(const std::string& path, ByteSink sink) override;
@@ -23,6 +24,7 @@ class Directory final : public Destination {
   Status copy(int fd, const std::string& name, ByteSink sink);
 
   const std::filesystem::path root_;
+  const std::string mount_point_;
 };
 
 }  // namespace kvstore::backup

@@ -111,9 +111,9 @@ Result<Manifest> read_manifest(Destination& destination, const Catalog& catalog,
   std::string text;
   Status read = destination.read(path, [&](Bytes piece) {
     text += piece.substr(0, kManifestBytesMax - text.size());
-    return Status();
+    return Status(text.size() < kManifestBytesMax ? Code::kOk : Code::kEnd);
   });
-  if (!read.ok()) return read;
+  if (!read.ok() && read.code() != Code::kEnd) return read;
   Result<Manifest> manifest = decode_manifest(text);
   if (manifest && manifest->front().cluster == catalog.cluster) return manifest;
   const Status why = manifest ? corrupt("it belongs to another cluster") : manifest.status();

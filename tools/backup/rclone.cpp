@@ -9,6 +9,7 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <nlohmann/json.hpp>
 #include <poll.h>
 #include <spawn.h>
 #include <sys/wait.h>
@@ -18,6 +19,7 @@ namespace kvstore::backup {
 namespace {
 
 constexpr int kCancelCheckMs = 100;
+constexpr int kAbortMsMax = 5'000, kAbortCheckMs = 10;
 // Secrets are recognized only in a whole message, which can repeat a very long argument.
 constexpr size_t kErrorOutputBytesMax = 1 << 20;
 constexpr size_t kErrorBytesMax = 2048;
@@ -87,7 +89,9 @@ Result<pid_t> spawn_rclone(std::vector<std::string>& arguments, bool has_bucket,
                            int err) {
   // Otherwise each upload to S3 needs the right to create the bucket.  An earlier value wins.
   std::string no_check = "RCLONE_S3_NO_CHECK_BUCKET=true";
-  std::vector<char*> variables;
+  // The file has a temporary name already, and a second one would never be pruned.
+  std::string in_place = "RCLONE_INPLACE=true";
+  std::vector<char*> variables{in_place.data()};
   for (char** variable = environ; *variable != nullptr; ++variable) variables.push_back(*variable);
   if (has_bucket) variables.push_back(no_check.data());
   variables.push_back(nullptr);
@@ -106,11 +110,14 @@ Result<pid_t> spawn_rclone(std::vector<std::string>& arguments, bool has_bucket,
   ::posix_spawn_file_actions_adddup2(&actions, err, STDERR_FILENO);
   ::posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
   posix_spawnattr_t attributes;
-  sigset_t none;
+  sigset_t none, all;
+  ::sigfillset(&all);
   ::sigemptyset(&none);
   ::posix_spawnattr_init(&attributes);
   ::posix_spawnattr_setsigmask(&attributes, &none);
-  ::posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP);
+  ::posix_spawnattr_setsigdefault(&attributes, &all);
+  ::posix_spawnattr_setflags(
+      &attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP);
   pid_t pid = 0;
   const int error =
       ::posix_spawnp(&pid, "rclone", &actions, &attributes, pointers.data(), variables.data());
@@ -148,6 +155,18 @@ Status read_pipes(int out, int err, const std::atomic<bool>& cancelled, ByteSink
   return Status();
 }
 
+// Gives rclone the time to abort a multipart upload, whose parts would otherwise be kept and
+// billed.
+void interrupt_upload(pid_t pid) {
+  ::kill(-pid, SIGTERM);
+  siginfo_t ended{};
+  for (int waited_ms = 0; waited_ms < kAbortMsMax; waited_ms += kAbortCheckMs) {
+    ::waitid(P_PID, static_cast<id_t>(pid), &ended, WEXITED | WNOHANG | WNOWAIT);
+    if (ended.si_pid != 0) return;
+    ::poll(nullptr, 0, kAbortCheckMs);
+  }
+}
+
 // The further lines of a message begin with a tab.
 std::string last_message(std::string text) {
   while (text.ends_with('\n')) text.pop_back();
@@ -163,6 +182,7 @@ Rclone::Rclone(const std::string& remote)
 
 Status Rclone::run(const std::string& subject, std::vector<std::string> arguments,
                    const ScratchFile* input, ByteSink output) {
+  if (cancelled()) return Status(Code::kCancelled);
   // The callers repeat failed operations.  rclone still repeats single requests.
   arguments.insert(arguments.begin() + 1, {"--retries=1", "--ask-password=false", "--log-format="});
   Pipe out, err;
@@ -176,6 +196,7 @@ Status Rclone::run(const std::string& subject, std::vector<std::string> argument
   err.write = Descriptor();
   std::string errors;
   const Status status = read_pipes(out.read.get(), err.read.get(), cancelled(), output, &errors);
+  if (!status.ok() && input != nullptr) interrupt_upload(*pid);
   if (!status.ok()) ::kill(-*pid, SIGKILL);
   int result = -1;
   while (::waitpid(*pid, &result, 0) < 0 && errno == EINTR) continue;
@@ -257,9 +278,28 @@ Status Rclone::read(const std::string& path, ByteSink sink) {
   return not_done(path, "read");
 }
 
+Result<bool> Rclone::writes_atomically() {
+  if (kind_ != Kind::kUnknown) return kind_ == Kind::kBucket;
+  std::string text;
+  const auto append = [&](Bytes piece) {
+    text += piece;
+    return Status();
+  };
+  if (Status s = run("", {"backend", "features", "--", root_}, {}, append); !s.ok()) return s;
+  auto document = nlohmann::json::parse(text, nullptr, /*allow_exceptions=*/false);
+  if (!document.is_object()) return not_done("", "described");
+  // SMB's shares count as buckets too, but it can rename.
+  const bool is_bucket =
+      document["Features"]["BucketBased"] == true && document["Features"]["Move"] == false;
+  kind_ = is_bucket ? Kind::kBucket : Kind::kFiles;
+  return is_bucket;
+}
+
+// rclone sends a checksum, which Object Lock demands, only if its source is a file.
 Status Rclone::write(const std::string& path, const ScratchFile& file) {
-  return run(path, {"rcat", fmt::format("--size={}", file.bytes()), "--", root_ + path}, &file,
-             kIgnoreOutput);
+  return run(path,
+             {"copyto", "--copy-links", "--no-check-dest", "--", "/proc/self/fd/0", root_ + path},
+             &file, kIgnoreOutput);
 }
 
 Status Rclone::rename(const std::string& from, const std::string& to, uint64_t bytes) {

@@ -21,7 +21,12 @@ class Rclone final : public Destination {
   Status read(const std::string& path, ByteSink sink) override;
   Status remove(const std::vector<std::string>& paths) override;
 
+  bool is_durable() const override { return kind_ == Kind::kBucket; }
+
  private:
+  enum class Kind : uint8_t { kUnknown, kBucket, kFiles };
+
+  Result<bool> writes_atomically() override;
   Status write(const std::string& path, const ScratchFile& file) override;
   Status rename(const std::string& from, const std::string& to, uint64_t bytes) override;
   // Lists a file, or the destination if `path` is empty.
@@ -33,6 +38,7 @@ class Rclone final : public Destination {
 
   const std::string root_;               // a path can be appended to it
   std::atomic<bool> has_bucket_{false};  // the last listing found the destination
+  std::atomic<Kind> kind_{Kind::kUnknown};
 };
 
 }  // namespace kvstore::backup

@@ -45,9 +45,11 @@ void keep_newest_of(const std::vector<BaseFile>& bases, uint64_t (*period_of)(ui
 }
 
 // Returns the index of the oldest base that is kept with all later changes.
-size_t first_continuous_base(const std::vector<BaseFile>& bases, const Retention& retention) {
+size_t first_continuous_base(const std::vector<BaseFile>& bases, const Retention& retention,
+                             uint64_t newest_ms) {
   size_t first = bases.size() - std::min<size_t>(bases.size(), retention.last);
-  while (first > 0 && bases[first].time_ms + retention.hours * kHourMs > bases.back().time_ms)
+  while (first > 0 &&
+         std::min(bases[first].time_ms, newest_ms) + retention.hours * kHourMs > newest_ms)
     --first;
   return first;
 }
@@ -69,6 +71,7 @@ const VerifiedFile* keep_verified_base(const Catalog& catalog, std::vector<bool>
 
 Result<Retention> parse_retention(Bytes text) {
   Retention out;
+  std::set<Bytes> given;
   for (size_t begin = 0; begin <= text.size();) {
     const Bytes item = text.substr(begin, text.find(',', begin) - begin);
     begin += item.size() + 1;
@@ -81,6 +84,8 @@ Result<Retention> parse_retention(Bytes text) {
           "invalid rule '{}': use last=N, hours=N, daily=N, weekly=N or monthly=N with N in 1..{}",
           item, kRuleMax));
     }
+    if (!given.insert(rule->first).second)
+      return invalid(fmt::format("'{}' has two rules for {}: keep one", text, rule->first));
     out.*rule->second = *count;
   }
   return out;
@@ -100,7 +105,8 @@ Retention combine(Retention one, const Retention& other) {
   return one;
 }
 
-std::vector<StoredFile> obsolete_files(const Catalog& catalog, const Retention& retention) {
+std::vector<StoredFile> obsolete_files(const Catalog& catalog, const Retention& retention,
+                                       uint64_t now_ms) {
   const std::vector<BaseFile>& bases = catalog.bases;
   if (bases.empty()) return {};
   std::vector<bool> kept(bases.size());
@@ -108,7 +114,9 @@ std::vector<StoredFile> obsolete_files(const Catalog& catalog, const Retention& 
   keep_newest_of(bases, week_of, retention.weekly, &kept);
   keep_newest_of(bases, month_of, retention.monthly, &kept);
   const VerifiedFile* verified = keep_verified_base(catalog, &kept);
-  const size_t first = first_continuous_base(bases, retention);
+  // One wrong clock must not make all other files old.
+  const uint64_t newest_ms = std::min(bases.back().time_ms, now_ms);
+  const size_t first = first_continuous_base(bases, retention, newest_ms);
 
   std::vector<StoredFile> out;
   for (size_t i = 0; i < first; ++i) {
@@ -131,8 +139,7 @@ std::vector<StoredFile> obsolete_files(const Catalog& catalog, const Retention& 
   }
   // If an agent is still writing such a file, it only has to repeat the attempt.
   for (const PartFile& part : catalog.parts) {
-    if (part.time_ms + kHourMs < bases.back().time_ms)
-      out.push_back({catalog.cluster + "/" + part.name});
+    if (part.time_ms + kHourMs < newest_ms) out.push_back({catalog.cluster + "/" + part.name});
   }
   return out;
 }

@@ -24,7 +24,8 @@ Retention combine(Retention one, const Retention& other);
 
 // The result never contains a file of the newest verified chain.  Removing any part of the result
 // leaves the kept chains intact.
-std::vector<StoredFile> obsolete_files(const Catalog& catalog, const Retention& retention);
+std::vector<StoredFile> obsolete_files(const Catalog& catalog, const Retention& retention,
+                                       uint64_t now_ms = UINT64_MAX);
 
 Status remove_files(Destination& destination, const std::vector<StoredFile>& files);
 

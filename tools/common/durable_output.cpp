@@ -1,6 +1,8 @@
 #include "common/durable_output.hpp"
 
+#include <atomic>
 #include <cerrno>
+#include <csignal>
 #include <cstdio>
 
 #include <fcntl.h>
@@ -11,6 +13,30 @@
 #include "base/sync_directory.hpp"
 
 namespace kvstore::tools {
+namespace {
+
+// The path of the newest temporary file that has a name.
+std::atomic<const char*> unfinished_file{nullptr};
+
+void remove_on_signal(const char* path) {
+  unfinished_file = path;
+  for (const int number : {SIGHUP, SIGINT, SIGQUIT, SIGPIPE, SIGALRM, SIGTERM}) {
+    struct sigaction action {};
+    if (::sigaction(number, nullptr, &action) != 0 || action.sa_handler != SIG_DFL) continue;
+    action.sa_flags = static_cast<int>(SA_RESETHAND);
+    action.sa_handler = [](int received) {
+      if (const char* file = unfinished_file) ::unlink(file);
+      ::raise(received);
+    };
+    ::sigaction(number, &action, nullptr);
+  }
+}
+
+std::string link_to(const Descriptor& fd) {
+  return "/proc/self/fd/" + std::to_string(fd.get());
+}
+
+}  // namespace
 
 Status sync_folder(const std::filesystem::path& folder) {
   return sync_directory(folder) ? Status() : file_error(folder.empty() ? "." : folder);
@@ -30,15 +56,22 @@ DurableOutput::DurableOutput(const std::string& path)
     : DurableOutput(path, path + "." + std::to_string(::getpid()) + ".part") {}
 
 DurableOutput::~DurableOutput() {
-  if (fd_.get() >= 0 && !committed_) ::unlink(temporary_.c_str());
+  if (has_name_) ::unlink(temporary_.c_str());
+  const char* own = temporary_.c_str();
+  unfinished_file.compare_exchange_strong(own, nullptr);
 }
 
-Status DurableOutput::open() {
+Status DurableOutput::open(mode_t mode) {
   // An existing file could be a link, or be open in another user's process.
-  ::unlink(temporary_.c_str());
-  fd_ = Descriptor(::open(temporary_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-  if (fd_.get() < 0 || ::fchmod(fd_.get(), 0600) != 0) return file_error(temporary_);
-  return Status();
+  if (::unlink(temporary_.c_str()) != 0 && errno != ENOENT) return file_error(path_);
+  // A file without a name vanishes even after SIGKILL, but network file systems have none.
+  const std::filesystem::path folder = std::filesystem::path(temporary_).parent_path() / ".";
+  fd_ = Descriptor(::open(folder.c_str(), O_WRONLY | O_TMPFILE | O_CLOEXEC, mode));
+  if (::access(link_to(fd_).c_str(), F_OK) == 0) return Status();
+  remove_on_signal(temporary_.c_str());
+  fd_ = Descriptor(::open(temporary_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode));
+  has_name_ = fd_.get() >= 0;
+  return has_name_ ? Status() : file_error(path_);
 }
 
 Status DurableOutput::write(Bytes bytes) {
@@ -50,24 +83,28 @@ Status DurableOutput::write(Bytes bytes) {
                                 std::to_string(reserve_bytes_ >> 20) +
                                 " MiB: add disk space, or use another node"};
   }
-  return write_all(fd_.get(), temporary_, bytes);
+  return write_all(fd_.get(), path_, bytes);
 }
 
 Status DurableOutput::restart(uint64_t kept_bytes) {
   const auto end = static_cast<off_t>(kept_bytes);
   if (::ftruncate(fd_.get(), end) != 0 || ::lseek(fd_.get(), end, SEEK_SET) != end)
-    return file_error(temporary_);
+    return file_error(path_);
   return Status();
 }
 
 Status DurableOutput::commit_as(const std::string& path, bool replace) {
-  if (::fsync(fd_.get()) != 0) return file_error(temporary_);
+  if (::fsync(fd_.get()) != 0) return file_error(path_);
+  if (!has_name_ && ::linkat(AT_FDCWD, link_to(fd_).c_str(), AT_FDCWD, temporary_.c_str(),
+                             AT_SYMLINK_FOLLOW) != 0)
+    return file_error(path);
+  has_name_ = true;
   const unsigned flags = replace ? 0 : RENAME_NOREPLACE;
   int moved = ::renameat2(AT_FDCWD, temporary_.c_str(), AT_FDCWD, path.c_str(), flags);
   // Some file systems lack RENAME_NOREPLACE.  On those, rely on the caller's earlier check.
   if (moved != 0 && errno == EINVAL) moved = ::rename(temporary_.c_str(), path.c_str());
   if (moved != 0) return file_error(path);
-  committed_ = true;
+  has_name_ = false;
   return sync_folder(std::filesystem::path(path).parent_path());
 }
 

@@ -4,12 +4,15 @@
 #include <filesystem>
 #include <string>
 
+#include <sys/types.h>
+
 #include "common/scratch_file.hpp"
 
 namespace kvstore::tools {
 
-// Writes to a temporary file, which commit() syncs and renames into place.  If the object is
-// destroyed before commit(), the temporary file is deleted.  Errors are one line and name the file.
+// Writes to a temporary file, which commit() syncs and renames into place.  It leaves nothing
+// behind if the object is destroyed before commit(), or if a signal ends the process.  Errors are
+// one line and name the file.
 class DurableOutput {
  public:
   // `temporary` must be in the same directory as `path`.  It is overwritten if it exists.
@@ -19,7 +22,8 @@ class DurableOutput {
   explicit DurableOutput(const std::string& path);
   ~DurableOutput();
 
-  Status open();
+  // The umask restricts `mode`.
+  Status open(mode_t mode = 0600);
   Status write(Bytes bytes);
   // Discards everything after the first `kept_bytes`.
   Status restart(uint64_t kept_bytes = 0);
@@ -32,7 +36,7 @@ class DurableOutput {
   const std::string path_, temporary_;
   const uint64_t reserve_bytes_;
   Descriptor fd_;
-  bool committed_ = false;
+  bool has_name_ = false;  // the file is at temporary_
 };
 
 // Makes the entries of a directory durable.

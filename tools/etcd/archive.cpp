@@ -16,6 +16,8 @@ using namespace std::string_view_literals;
 using Method = ArchivedFile::Method;
 
 constexpr uint64_t kZipDirectoryBytesMax = 1 << 20;
+// Real snapshots shrink about tenfold, but a file of etcd's log ends in up to 64 MB of zeros.
+constexpr uint64_t kUnpackedBytesFree = 64 << 20, kUnpackRatioMax = 200;
 constexpr uint32_t kInZip64 = UINT32_MAX;
 
 Status damaged_archive() {
@@ -110,7 +112,9 @@ Status inflate_file(int fd, const ArchivedFile& file, tools::ByteSink sink) {
   KVS_ASSERT(result == Z_OK);
   const std::unique_ptr<z_stream, decltype(&inflateEnd)> end(&stream, inflateEnd);
   std::vector<uint8_t> plain(tools::kPieceBytes);
+  uint64_t packed_bytes = 0, plain_bytes = 0;
   const Status read = read_pieces(fd, file.data, [&](std::string& piece) {
+    packed_bytes += piece.size();
     stream.next_in = reinterpret_cast<uint8_t*>(piece.data());
     stream.avail_in = static_cast<uInt>(piece.size());
     while (stream.avail_in != 0 || (result == Z_OK && stream.avail_out == 0)) {
@@ -120,6 +124,12 @@ Status inflate_file(int fd, const ArchivedFile& file, tools::ByteSink sink) {
       result = inflate(&stream, Z_NO_FLUSH);
       if (result != Z_OK && result != Z_STREAM_END && result != Z_BUF_ERROR)
         return damaged_archive();
+      plain_bytes += plain.size() - stream.avail_out;
+      if (plain_bytes >
+          std::max(kUnpackedBytesFree, kUnpackRatioMax * (packed_bytes - stream.avail_in)))
+        return invalid(
+            "it unpacks to more than 64 MiB and 200 times its size: if you trust it, unpack it "
+            "first");
       if (Status s = sink(as_bytes(plain.data(), plain.size() - stream.avail_out)); !s.ok())
         return s;
     }

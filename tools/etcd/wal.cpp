@@ -86,7 +86,8 @@ class WalTail {
       while (rest.size() >= sizeof(uint64_t)) {
         Decoder d(rest);
         const uint64_t frame = d.u64(), bytes = frame << 8 >> 8, padding = frame >> 56 & 7;
-        has_ended = frame == 0;  // the rest is preallocated
+        has_ended = frame == 0;                 // the rest is preallocated
+        if (bytes > 256 << 20) return damaged;  // far above the largest request of etcd
         if (has_ended || rest.size() - sizeof frame < bytes + padding) break;
         if (!take_record(d.raw(bytes))) return damaged;
         rest.remove_prefix(sizeof frame + bytes + padding);

@@ -5,6 +5,8 @@
 
 #include <fmt/format.h>
 
+#include "common/process.hpp"
+#include "restore/wrong_clock.hpp"
 #include "seal/sealed_file.hpp"
 #include "wire/handshake.hpp"
 
@@ -100,14 +102,36 @@ Status MomentReader::choose(FunctionRef<Status()> attempt) {
   }
 }
 
+// Reads only the files that seem to end after the moment.  That is usually one.
+Status MomentReader::find_early_revision() {
+  MomentFinder finder(*moment_.time_ms, chain_.base.time_ms, tools::unix_time_ms());
+  uint64_t done = chain_.base.revision;
+  for (const backup::ChangeFile& file : chain_.changes) {
+    const auto add = [&](const backup::Change& change) {
+      if (change.revision > done) finder.add(done = change.revision, change.origin.time_ms);
+      return Status();
+    };
+    backup::RuleChanges ignored;
+    if (Status s = file.time_ms > *moment_.time_ms ? read_file(file, add, &ignored) : Status();
+        !s.ok())
+      return s;
+    // The file may end with revisions that are not recorded.
+    if (done < file.last) finder.add(done = file.last, file.time_ms);
+  }
+  const Result<uint64_t> found = finder.finish();
+  if (found) early_revision_ = *found;
+  return found.status();
+}
+
 bool MomentReader::is_after_moment(const backup::Change& change) const {
   if (moment_.revision) return change.revision > *moment_.revision;
+  if (change.revision <= early_revision_) return false;
   // Times of arrival may differ within a revision, which must not be split.
   return change.revision != revision_ && change.origin.time_ms > *moment_.time_ms;
 }
 
 bool MomentReader::is_after_moment(const kv::SystemEvent& event) const {
-  if (event.revision < revision_) return false;
+  if (event.revision < std::max(revision_, early_revision_)) return false;
   if (event.revision > last_revision_) return true;
   return moment_.time_ms ? event.time_ms > *moment_.time_ms : !is_newest_;
 }
@@ -129,6 +153,7 @@ Status MomentReader::read_file(const backup::ChangeFile& file, backup::ChangeSin
 }
 
 Status MomentReader::read_changes(backup::ChangeSink sink) {
+  if (Status s = moment_.time_ms ? find_early_revision() : Status(); !s.ok()) return s;
   revision_ = chain_.base.revision;
   time_ms_ = chain_.base.time_ms;
   changes_ = 0;
@@ -144,7 +169,7 @@ Status MomentReader::read_changes(backup::ChangeSink sink) {
       if (has_ended) last_revision_ = std::min(last_revision_, change.revision - 1);
       if (has_ended) return Status();  // the hash at the end of the file must still be checked
       revision_ = change.revision;
-      time_ms_ = change.origin.time_ms;
+      time_ms_ = std::min(change.origin.time_ms, moment_.time_ms.value_or(UINT64_MAX));
       changes_++;
       return sink(change);
     };

@@ -23,7 +23,7 @@ uint64_t newest_time_ms(const backup::Catalog& catalog);
 struct Moment {
   std::optional<uint64_t> revision;
   // The state begins with the newest intact base that is not later than this time.  It ends before
-  // the first later revision whose time is above it.
+  // the first later revision whose time is above it, unless that is wrong: see MomentFinder.
   std::optional<uint64_t> time_ms;
 };
 
@@ -105,6 +105,7 @@ class MomentReader {
   Status read_own_revocations(EventSink sink);
   Status revoke(const AccessRules& later, EventSink sink);
   Result<AccessRules> with_changes_of(const backup::Catalog& successor);
+  Status find_early_revision();
   bool is_after_moment(const backup::Change& change) const;
   bool is_after_moment(const kv::SystemEvent& event) const;
   // Skips the file in later attempts if it is unusable.
@@ -121,7 +122,8 @@ class MomentReader {
   backup::Chain chain_;
   std::vector<std::string> skipped_;
   uint64_t revision_ = 0, time_ms_ = 0, changes_ = 0;
-  uint64_t last_revision_ = 0;  // like revision_, but includes revisions without recorded changes
+  uint64_t last_revision_ = 0;   // like revision_, but includes revisions without recorded changes
+  uint64_t early_revision_ = 0;  // see MomentFinder::finish()
   std::vector<FileRules> file_rules_;
   KnownRules base_rules_;
   AccessRules access_;             // at the moment

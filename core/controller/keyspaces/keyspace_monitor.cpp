@@ -15,6 +15,7 @@ void KeyspaceMonitor::tick(uint64_t now_ms) {
   if (!ctx_.leads() || catalog_->keyspaces.empty()) {
     leaderless_.clear();
     unavailable_.clear();
+    without_backup_.clear();
   } else if (now_ms >= next_survey_ms_) {
     next_survey_ms_ = now_ms + kMonitorIntervalMs;
     take_survey(ctx_, local_, &forwarder_, next_survey_ms_,
@@ -36,7 +37,23 @@ void KeyspaceMonitor::abandon_old_deletions() {
   }
 }
 
+void KeyspaceMonitor::find_missing_backups(const Survey& survey) {
+  without_backup_.clear();
+  bool has_any = false;
+  const auto add = [&](const std::string& name, uint64_t backup_time_ms) {
+    has_any = has_any || backup_time_ms != 0;
+    if (backup_time_ms == 0) without_backup_.insert(name);
+  };
+  add(std::string(kDefaultKeyspace), ctx_.backup_time_ms());
+  for (const Keyspace& keyspace : catalog_->keyspaces) {
+    if (const ReplicaInfo* leader = survey.leader_of(keyspace))
+      add(keyspace.name, survey.progress_of(leader->id)->backup_time_ms);
+  }
+  if (!has_any) without_backup_.clear();
+}
+
 void KeyspaceMonitor::on_survey(const Survey& survey) {
+  find_missing_backups(survey);
   const std::set<std::string> before = std::exchange(leaderless_, {});
   unavailable_.clear();
   for (const Keyspace& keyspace : catalog_->keyspaces) {

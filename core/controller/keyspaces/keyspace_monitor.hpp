@@ -22,9 +22,12 @@ class KeyspaceMonitor {
   void tick(uint64_t now_ms);
   // The keyspaces that had no leader in the last two surveys.  Empty unless this node leads.
   const std::set<std::string>& unavailable() const { return unavailable_; }
+  // The keyspaces that no agent backs up, provided that others have one.  Likewise.
+  const std::set<std::string>& without_backup() const { return without_backup_; }
 
  private:
   void on_survey(const Survey& survey);
+  void find_missing_backups(const Survey& survey);
   void abandon_old_deletions();
 
   const Context& ctx_;
@@ -35,7 +38,7 @@ class KeyspaceMonitor {
 
   uint64_t next_survey_ms_ = 0;
   std::set<std::string> leaderless_;  // in the last survey, which may have met an election
-  std::set<std::string> unavailable_;
+  std::set<std::string> unavailable_, without_backup_;
   std::set<std::pair<uint64_t, uint64_t>>
       deletions_;  // at the last survey: group, version of the quota
 };

@@ -35,6 +35,7 @@ class Survey {
   bool is_serving(const Keyspace& keyspace) const;
   // Returns the replicas whose files are gone.
   std::set<raft::NodeId> lost() const;
+  const ReplicaInfo* leader_of(const Keyspace& keyspace) const;
   bool has_leader(const Keyspace& keyspace) const { return leader_of(keyspace) != nullptr; }
   // Returns true if its founder still fills its stores from a backup.
   bool is_restoring(const Keyspace& keyspace) const;
@@ -104,7 +105,6 @@ class Survey {
                          const Membership& members, size_t eligible_hosts) const;
   nlohmann::ordered_json describe_replica(const ReplicaInfo& replica, const ReplicaInfo* leader,
                                           const Membership& members) const;
-  const ReplicaInfo* leader_of(const Keyspace& keyspace) const;
 
   std::map<raft::NodeId, uint64_t> versions_;    // by node
   std::map<raft::NodeId, uint64_t> room_bytes_;  // by node

@@ -104,6 +104,15 @@ void LocalReplicas::describe(ControlPtr control, uint64_t token) const {
                                          {"replicas", replicas}}));
 }
 
+std::string LocalReplicas::one_way_link() const {
+  for (const auto& [id, local] : replicas_) {
+    const Keyspace* keyspace = catalog_->keyspace_of(id);
+    if (keyspace != nullptr && !local.progress.one_way_link.empty())
+      return fmt::format("in '{}', {}", keyspace->name, local.progress.one_way_link);
+  }
+  return "";
+}
+
 std::string LocalReplicas::problem() const {
   const size_t eligible_hosts = count_eligible(hosts_of(ctx_), *catalog_);
   std::vector<std::string> problems;
@@ -115,6 +124,8 @@ std::string LocalReplicas::problem() const {
                                      local.loss == Loss::kMissing ? "lost" : "damaged"));
     } else if (!local.progress.dispute.empty()) {
       problems.push_back(fmt::format("in '{}', {}", keyspace->name, local.progress.dispute));
+    } else if (!local.progress.alarms.empty()) {
+      problems.push_back(fmt::format("in '{}', {}", keyspace->name, local.progress.alarms));
     } else if (local.view && serves_requests(*local.view) && !local.view->leader) {
       problems.push_back(fmt::format("'{}' has no leader", keyspace->name));
     } else if (const std::string lack = shortage_of(*keyspace, eligible_hosts); !lack.empty()) {

@@ -32,12 +32,13 @@ struct ReplicaProgress {
   uint64_t applied_index = 0;
   uint64_t received_bytes = 0;  // of the latest snapshot
   std::string auth = "off";
-  uint64_t backup_time_ms = 0;  // see Context
-  uint64_t copy_bytes = 0;      // an estimate of the disk space that a copy needs
-  raft::LogId last = {};        // of its log
-  bool is_primary = true;       // not a standby, and not fenced
-  std::string dispute = {};     // Integrity::worst()
-  uint64_t quota_version = 0;   // as applied
+  uint64_t backup_time_ms = 0;                 // see Context
+  uint64_t copy_bytes = 0;                     // an estimate of the disk space that a copy needs
+  raft::LogId last = {};                       // of its log
+  bool is_primary = true;                      // not a standby, and not fenced
+  std::string dispute = {};                    // Integrity::worst()
+  uint64_t quota_version = 0;                  // as applied
+  std::string alarms = {}, one_way_link = {};  // see Health
   bool operator==(const ReplicaProgress&) const = default;
 };
 
@@ -79,6 +80,8 @@ class LocalReplicas {
   void describe(ControlPtr control, uint64_t token = 0) const;
   // Names the keyspaces that this node hosts but cannot serve.  Returns "" if there are none.
   std::string problem() const;
+  // Returns Health::one_way_link() of any replica.
+  std::string one_way_link() const;
 
  private:
   struct Local {

@@ -12,14 +12,45 @@ namespace kvstore::node {
 namespace {
 // Part of the protocol: all releases send it.
 constexpr const char* kWasRemoved = "was removed from the cluster";
+constexpr const char* kIsCopy = "has a copy of its data directory";
+constexpr const char* kAreCopies = "belongs to a copy of the cluster";
+
+uint64_t hash_of(const std::string& text) {
+  return provisional_id(text).value;
+}
+
 }  // namespace
+
+Status duplicate_node(const std::string& name, const std::string& running,
+                      const std::string& copy) {
+  return {Code::kConflict,
+          fmt::format("{} is already running at {}, and {} {}", name, running, copy, kIsCopy)};
+}
+
+bool proves_copy(const Status& why) {
+  return why.message().find(kIsCopy) != std::string::npos;
+}
+
+bool comes_from_copy(const Status& why) {
+  return why.message().find(kAreCopies) != std::string::npos;
+}
+
+wire::ClusterId copied_cluster_id(wire::ClusterId cluster) {
+  const std::string text = cluster_id_text(cluster);
+  for (size_t i = 0; i < cluster.size(); ++i) {
+    // These two have the version and the variant of the UUID.
+    if (i != 6 && i != 8)
+      cluster[i] = static_cast<uint8_t>(hash_of(std::to_string(i) + text) >> 32);
+  }
+  return cluster;
+}
 
 bool is_removal(const Status& why) {
   return why.code() == Code::kClosed && why.message().find(kWasRemoved) != std::string::npos;
 }
 
 wire::ClusterId recovered_cluster_id(const wire::ClusterId& old, wire::ClusterId random) {
-  uint64_t hash = provisional_id(cluster_id_text(old)).value;
+  uint64_t hash = hash_of(cluster_id_text(old));
   // The bytes up to the variant of the UUID stay.
   for (size_t i = 9; i < random.size(); ++i, hash >>= 8) random[i] = static_cast<uint8_t>(hash);
   return random;
@@ -83,9 +114,16 @@ Status validate_handshake(const Identity& self, const Membership& membership,
     return {Code::kInvalid, "the handshake contains no valid node id"};
   }
   raft::NodeId id{remote.node};
-  if (id == self.id) {
-    if (remote.raft_address == self.raft_address && remote.cluster == self.cluster)
+  if (self.cluster == copied_cluster_id(remote.cluster)) {
+    return {Code::kIncompatible,
+            fmt::format("'{}' at {} {}", self.name, self.raft_address, kAreCopies)};
+  }
+  if (id == self.id && remote.cluster == self.cluster) {
+    if (remote.raft_address == self.raft_address)
       return {Code::kEnd, fmt::format("the address leads to '{}' itself", self.name)};
+    return duplicate_node(self.name, self.raft_address, remote.raft_address);
+  }
+  if (id == self.id) {
     return {Code::kInvalid, fmt::format("{} has the same id as {}: was a data directory copied?",
                                         remote.name, self.name)};
   }
@@ -149,6 +187,11 @@ Status validate_handshake(const Identity& self, const Membership& membership,
                                          remote.name)};
   }
   return Status();
+}
+
+Status check_probation(const Identity& self) {
+  if (!self.is_on_probation) return Status();
+  return {Code::kBusy, "this node has a new address, and is starting"};
 }
 
 Status explain_refusal(const Identity& self, const Membership& membership, raft::NodeId dialed,

@@ -10,16 +10,27 @@ namespace kvstore::node {
 // kNoNode for incoming and provisional connections. Error messages address the remote operator.
 // * INCOMPATIBLE: it belongs to another cluster, or one side's version is too old.
 // * CLOSED: its id was removed.
-// * CONFLICT: its name is bound to another id, or it is not the expected member.
+// * CONFLICT: its name is bound to another id, it is not the expected member, or it is a copy of
+//   this node.
 // * NOT_FOUND: it is not admitted yet.
 // * INVALID: its id is invalid or equal to this node's.
 // * END: this node dialed itself.
 Status validate_handshake(const Identity& self, const Membership& membership,
                           const wire::Handshake& remote, raft::NodeId dialed,
                           const MembershipPolicy& policy = {});
+// BUSY while `self` accepts no incoming connection.
+Status check_probation(const Identity& self);
 // Returns true if a peer's rejection says that this node was removed. The code alone does not prove
 // it, because a transport may also use CLOSED for a peer that is stopping.
 bool is_removal(const Status& why);
+
+// Returns the refusal for a node at the address `copy`, whose id is in use at `running`.
+Status duplicate_node(const std::string& name, const std::string& running, const std::string& copy);
+// Return true if a peer's rejection says that this node, or the peer itself, is a copy.
+bool proves_copy(const Status& why);
+bool comes_from_copy(const Status& why);
+// Returns the id under which the copies of a cluster's nodes run.
+wire::ClusterId copied_cluster_id(wire::ClusterId cluster);
 
 // Returns true if `remote` belongs to another cluster that lists this node's address as a member.
 // Names are not compared, because names such as node1 occur in many clusters.

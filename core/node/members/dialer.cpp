@@ -20,7 +20,6 @@ void Dialer::refresh() {
       for (const MemberInfo& m : before->members()) want(m);
     }
   }
-  ctx_.supervisor().add_addresses(&wanted);
   // Respond to any node of our cluster, even if our configuration does not list it yet. A joining
   // node knows no members until it receives its first entries.
   peers_.each([&](const wire::Handshake& handshake) {
@@ -30,6 +29,7 @@ void Dialer::refresh() {
       wanted.emplace(id, handshake.raft_address);
     }
   });
+  ctx_.supervisor().add_addresses(&wanted);
   const bool dialed = peers_.dial(wanted);
   stale_ = !dialed || ctx_.raft().configuration_change_pending();
 }

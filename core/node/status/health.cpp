@@ -22,6 +22,8 @@ constexpr uint64_t kNoLeaderLogMs = 5'000;
 // A voter counts as silent once it has ignored several elections, which are two to four
 // read_retry_ms apart.
 constexpr uint64_t kSilentRetries = 12;
+// Messages of a leader that has stopped may still arrive for a moment.
+constexpr uint64_t kLateMessageMs = 500;
 
 bool is_required(const ordered_json& check) {
   return check.value("required", true);
@@ -69,7 +71,9 @@ void Health::check(ControlPtr control) const {
                               "old copy of its disk?) and does not count toward a quorum: " +
                                   ctx_.supervisor().advice().reverted
                             : "");
-  if (const std::string why = lost_majority(ctx_); !why.empty()) report("replication", why);
+  for (const std::string& why : {one_way_link(), lost_majority(ctx_)}) {
+    if (!why.empty()) report("replication", why);
+  }
   if (const auto& role = ctx_.applied().mirror; role && !role->check_readable().ok())
     report("fenced", role->check_readable().message());
   const std::string no_space = alarm_message(ctx_.applied().alarms, kv::Alarm::Kind::kNoSpace);
@@ -84,6 +88,7 @@ void Health::check(ControlPtr control) const {
   warn("corruption", alarm_message(ctx_.applied().alarms, kv::Alarm::Kind::kCorrupt));
   warn("integrity", ctx_.integrity().problem);
   warn("damage", ctx_.integrity().damage);
+  warn("restart", ctx_.options().start_problem());
   if (ctx_.integrity().is_mending) report("repair", "it is copying its damaged state");
   if (ctx_.options().certificate_problem) {
     report("certificate", ctx_.options().certificate_problem());
@@ -123,6 +128,25 @@ void Health::check(ControlPtr control) const {
   out["checks"] = std::move(checks);
   if (!ctx_.identity().zone.name.empty()) out["zone"] = ctx_.identity().zone.name;
   control->finish(ok ? Code::kOk : Code::kUnreachable, reasons, text_of(out));
+}
+
+std::string Health::one_way_link() const {
+  const raft::NodeId leader = ctx_.raft().leader();
+  const PeerInfo* peer = ctx_.leads() ? nullptr : peers_.find(leader);
+  if (peer == nullptr || peer->connected || peer->heard_ms <= reached_leader_ms_ + kLateMessageMs)
+    return "";
+  const MemberInfo* member = ctx_.membership().find(leader);
+  const Dialed* dialed = peers_.dialed(leader);
+  const bool is_refused = dialed != nullptr && !dialed->refused.ok();
+  return fmt::format(
+      "the leader '{}' reaches this node, but this node cannot connect to it at {}: {}",
+      member != nullptr ? member->name : peer->handshake.name,
+      member != nullptr ? ctx_.supervisor().address_of(*member) : peer->handshake.raft_address,
+      is_refused ? dialed->refused.message() : "check its firewall, routes and name resolution");
+}
+
+std::string Health::alarms() const {
+  return kv::check_growth(ctx_.applied().alarms).message();
 }
 
 void Health::log_alarms(const kv::Alarms& next) const {
@@ -206,6 +230,7 @@ std::string Health::missing_quorum() const {
 
 void Health::tick(uint64_t now_ms, const std::string& no_leader) {
   apply_delay_.observe(ctx_.raft().commit_index(), ctx_.applied().index, now_ms);
+  if (ctx_.leads() || peers_.is_connected(ctx_.raft().leader())) reached_leader_ms_ = now_ms;
   log_missing_leader(no_leader, now_ms);
 }
 

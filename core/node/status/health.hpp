@@ -22,6 +22,10 @@ class Health {
   void check(ControlPtr control) const;
 
   MissingLeader missing_leader() const;
+  // Returns a problem if the leader's messages arrive, but this node cannot send it any.
+  std::string one_way_link() const;
+  // Describes the active alarms, or returns "".
+  std::string alarms() const;
   // `no_leader` is missing_leader().why. It is logged if it persists.
   void tick(uint64_t now_ms, const std::string& no_leader);
 
@@ -40,7 +44,8 @@ class Health {
   const Reads& reads_;
 
   ApplyDelay apply_delay_;
-  std::string no_leader_;  // the reason at the last tick, and when it last changed
+  uint64_t reached_leader_ms_ = 0;  // the last tick with a connection to a leader
+  std::string no_leader_;           // the reason at the last tick, and when it last changed
   uint64_t no_leader_since_ms_ = 0;
   bool no_leader_logged_ = false;
 };

@@ -2,8 +2,6 @@
 
 #include <charconv>
 #include <filesystem>
-#include <fstream>
-#include <sstream>
 
 #include <kvstore/sdk/text/json.hpp>
 
@@ -34,9 +32,8 @@ Result<std::vector<raft::Holding>> read_holdings(const std::string& data_dir) {
   std::error_code error;
   std::vector<raft::Holding> holdings;
   if (!std::filesystem::exists(path, error)) return holdings;
-  std::stringstream text;
-  text << std::ifstream(path).rdbuf();  // unlike the parser, this does not throw on a read error
-  nlohmann::json file = sdk::parse_json<nlohmann::json>(text.str());
+  const Result<std::string> text = read_whole_file(path);
+  nlohmann::json file = sdk::parse_json<nlohmann::json>(text ? Bytes(*text) : "");
   bool valid = file.is_object();
   if (valid) {
     const nlohmann::json checksum = file[kChecksumKey];

@@ -71,6 +71,7 @@ Engine::Engine(const Parts& parts, const ReplicaOptions& options)
                     !(options.peers_tls_required && options.auth.verifies_peers) &&
                         !options.auth.trusts_loopback,
                     options.group == 0 ? options.node.quota_bytes : 0) {
+  ++parts_.budgets->keyspaces;
   parts_.state->set_release_view([this] { return release_oldest_view(&view_holders_); });
   parts_.watches->attach(&gate_, &load_);
 }

@@ -91,7 +91,10 @@ class Engine {
   };
 
   Engine(const Parts& parts, const ReplicaOptions& options);
-  ~Engine() { stop(); }
+  ~Engine() {
+    stop();
+    --parts_.budgets->keyspaces;
+  }
   // Stops its threads. Call after the front ends have stopped.
   void stop() {
     gate_.stop();
@@ -154,6 +157,10 @@ class Engine {
   std::atomic<uint64_t>& failed_proposals() { return failed_proposals_; }
 
   uint64_t next_upload_id();
+  // The keyspace's share of a Budget.  Its requests pile up while it has no quorum.
+  uint64_t share() const {
+    return parts_.budgets->keyspaces > 1 ? reinterpret_cast<uintptr_t>(this) : 0;
+  }
 
  private:
   // Returns an empty string until the node has joined a cluster.

@@ -174,7 +174,7 @@ kvs_status engine_blob_open(void* ctx, const kvs_call* call, const char* what, k
   blob->is_for_etcd = is_for_etcd;
   blob->must_be_whole = must_be_whole;
   blob->audit = frontend->audit(*c, AuditAction::kSnapshot);
-  blob->meter = frontend->meter(*c, "snapshot", RequestMeter::Kind::kExempt);
+  blob->meter = frontend->meter(*c, "snapshot", RequestMeter::Kind::kFree);
   blob->used_ms = engine.parts().clock->now_ms();
   Verdict verdict = engine.gate().judge(*c, kSnapshotAccess);
   if (verdict.pending) {

@@ -85,7 +85,7 @@ struct ControlRequest {
     const auto acquire = [&](Budget* from) {
       budget = from;
       claim = {};
-      return budget->try_acquire(0, verdict.limited_user, &claim);
+      return budget->try_acquire(0, verdict.limited_user, &claim, engine.share());
     };
     if (!acquire(&engine.reads()) &&
         !(row->is_urgent() && acquire(&engine.parts().budgets->urgent)))

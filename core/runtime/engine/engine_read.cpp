@@ -297,7 +297,7 @@ struct ReadRequest {
       *now = make_reader(&engine, options, verdict, audit, meter);
       return *now != nullptr ? Status() : Status(Code::kBusy, "too many reads are open");
     }
-    if (!engine.reads().try_acquire(0, verdict.limited_user, &claim))
+    if (!engine.reads().try_acquire(0, verdict.limited_user, &claim, engine.share()))
       return {Code::kBusy, "too many reads are waiting"};
     auto read = std::make_unique<Read>();
     read->consistency = static_cast<Consistency>(options.consistency);
@@ -359,6 +359,7 @@ kvs_status engine_read_revision(kvs_reader* r, uint64_t* revision, kvs_error* er
 kvs_status engine_get(kvs_reader* r, const kvs_slice* key, kvs_item_sink sink, void* sctx,
                       kvs_error* err) noexcept {
   const MeteredRead metered(r, *key);
+  r->meter->add_operation();
   std::lock_guard lock(r->mutex);
   Status status = begin_key_read(r, plugin::to_bytes(*key));
   kvs_status sunk = KVS_OK;

@@ -87,7 +87,8 @@ Result<ProposalPtr> make_proposal(Engine::Frontend* frontend, const kv::Command&
   proposal->may_forward = (call_flags & KVS_CALL_NO_FORWARD) == 0;
   uint64_t bytes = proposal->command.size();
   Budget::Claim claim;
-  if (!frontend->engine().proposals().try_acquire(bytes, verdict.limited_user, &claim))
+  if (!frontend->engine().proposals().try_acquire(bytes, verdict.limited_user, &claim,
+                                                  frontend->engine().share()))
     return Status(Code::kBusy, "too many writes are waiting");
   proposal->done = Completion<ProposalOutcome>(
       [frontend, bytes, claim, done = std::move(done)](ProposalOutcome&& outcome) {

@@ -148,7 +148,9 @@ void HostedReplica::after_round(const Node& node) {
                                  node.raft().log().last(),
                                  !applied.mirror || applied.mirror->is_primary(),
                                  node.integrity().worst(),
-                                 applied.quota_version};
+                                 applied.quota_version,
+                                 node.health().alarms(),
+                                 node.health().one_way_link()};
   if (std::exchange(progress_, progress) != progress)
     shared_.report([id = id_, progress](LocalReplicas& to) { to.on_progress(id, progress); });
   if (!has_view) return;

@@ -29,8 +29,9 @@ uint64_t Allowance::try_call(uint64_t now_ns, uint64_t calls) {
   return 0;
 }
 
-void Allowance::charge(uint64_t bytes, uint64_t now_ns) {
+void Allowance::charge(uint64_t bytes, uint64_t calls, uint64_t now_ns) {
   const std::lock_guard lock(mutex_);
+  calls_full_ns_ = std::max(calls_full_ns_, now_ns) + refill_ns(calls, calls_per_second_);
   bytes_full_ns_ = std::min(std::max(bytes_full_ns_, now_ns) + refill_ns(bytes, bytes_per_second_),
                             UINT64_MAX / 2);
 }

@@ -14,8 +14,8 @@
 
 namespace kvstore::node::runtime {
 
-// Two token buckets that each hold one second of their rate.  The size of a response is not known
-// in advance, so that of the bytes can go into debt.  [any-thread]
+// Two token buckets that each hold one second of their rate.  The cost of a request is not known
+// in advance, so they can go into debt.  [any-thread]
 class Allowance {
  public:
   explicit Allowance(const RateLimit& limit)
@@ -23,7 +23,7 @@ class Allowance {
 
   // Takes `calls` and returns 0, or returns the nanoseconds until that will be possible.
   uint64_t try_call(uint64_t now_ns, uint64_t calls = 1);
-  void charge(uint64_t bytes, uint64_t now_ns);
+  void charge(uint64_t bytes, uint64_t calls, uint64_t now_ns);
   bool is_full(uint64_t now_ns);
 
  private:

@@ -32,6 +32,7 @@ ClientName client_of(const kvs_call& call) {
 RequestMeter::RequestMeter(LoadMonitor* monitor, const kvs_call& call, Bytes operation, Kind kind)
     : was_counted_(call.exempt == 2),
       kind_(kind == Kind::kLimited && call.exempt != 0 && !was_counted_ ? Kind::kExempt : kind),
+      charged_operations_(kind == Kind::kLimited && call.exempt == 1 ? 0 : 1),
       phase_begin_ns_(boot_time_ns()),
       cost_{.queue_ns = call.queue_ns, .consensus_ns = call.consensus_ns},
       monitor_(monitor),
@@ -40,7 +41,7 @@ RequestMeter::RequestMeter(LoadMonitor* monitor, const kvs_call& call, Bytes ope
 Status RequestMeter::admit(const kv::auth::Rules& rules, Bytes user, uint64_t* retry_after_ms) {
   ClientName& client = source_.client;
   if (!user.empty()) client.user = user;
-  allowance_ = monitor_->limiter().find(client, rules, phase_begin_ns_);
+  if (kind_ != Kind::kFree) allowance_ = monitor_->limiter().find(client, rules, phase_begin_ns_);
   const uint64_t wait_ns = allowance_ != nullptr && kind_ == Kind::kLimited
                                ? allowance_->try_call(phase_begin_ns_, was_counted_ ? 0 : 1)
                                : 0;
@@ -81,8 +82,10 @@ void RequestMeter::add(uint64_t keys, uint64_t bytes) {
 }
 
 void RequestMeter::charge(uint64_t now_ns) {
-  if (allowance_ != nullptr && cost_.bytes != charged_bytes_)
-    allowance_->charge(cost_.bytes - std::exchange(charged_bytes_, cost_.bytes), now_ns);
+  const uint64_t calls = operations_ - std::min(operations_, charged_operations_);
+  if (allowance_ == nullptr || (cost_.bytes == charged_bytes_ && calls == 0)) return;
+  charged_operations_ += calls;
+  allowance_->charge(cost_.bytes - std::exchange(charged_bytes_, cost_.bytes), calls, now_ns);
 }
 
 void RequestMeter::end_phase(Phase phase) {
@@ -119,6 +122,7 @@ void RequestMeter::finish(const ProposalOutcome& outcome) {
     follows_put = op.kind == kv::Op::Kind::kPut;
     if (is_lookup || op.kind == kv::Op::Kind::kTxn) continue;
     add(op.count, 0);
+    add_operation();
     for (const kv::Item& item : op.items) add(0, item.key.size() + item.value.size());
   }
   cost_.storage_ns += outcome.apply_ns;

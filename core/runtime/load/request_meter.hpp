@@ -23,6 +23,7 @@ class RequestMeter {
     kLimited,  // a rate limit may refuse it, unless kvs_call.exempt is set
     kExempt,
     kUntimed,  // also exempt; it may wait on purpose, so its duration means nothing
+    kFree,     // also exempt, and its bytes do not count; a backup must not block its own agent
   };
   using Phase = uint64_t RequestCost::*;
 
@@ -43,6 +44,8 @@ class RequestMeter {
   // Call it before admit().
   void describe(const kv::Txn& txn);
   void add(uint64_t keys, uint64_t bytes);
+  // Each operation of a batch or a transaction counts as a call against a rate limit.
+  void add_operation() { ++operations_; }
   // Counts the time since the previous call as `phase`.
   void end_phase(Phase phase);
 
@@ -57,6 +60,8 @@ class RequestMeter {
   const bool was_counted_;  // as a call; only its bytes can still refuse it
   const Kind kind_;
   bool is_running_ = false;
+  uint64_t operations_ = 0;
+  uint64_t charged_operations_;  // a request that continues another has not paid for its first
   uint64_t phase_begin_ns_;
   uint64_t reported_at_ns_ = phase_begin_ns_;
   std::shared_ptr<Allowance> allowance_;  // null: no limit

@@ -129,10 +129,7 @@ void TransportHost::on_peer(const kvs_peer_event& event) {
 Status TransportHost::check_duplicate_node(const wire::Handshake& remote) const {
   const std::string reached = sessions_.address_of(remote.node);
   if (reached.empty() || reached == remote.raft_address) return Status();
-  return {Code::kConflict,
-          fmt::format("{} is already running at {}, and {} has a copy of its data directory: stop "
-                      "one of them; to add a member, use an empty directory and a new name",
-                      remote.name, reached, remote.raft_address)};
+  return duplicate_node(remote.name, reached, remote.raft_address);
 }
 
 // CONFLICT when another node responds at the address of an admitted node.
@@ -180,6 +177,7 @@ Result<kvs_node_id> TransportHost::on_handshake(const kvs_handshake& handshake) 
   }
   if (controller != nullptr && remote->empty && membership.find_name(remote->name) != nullptr)
     post([handshake_copy = *remote](Controller& to) { to.on_empty_node(handshake_copy); });
+  if (status.ok() && handshake.incoming != 0) status = check_probation(identity);
   if (status.ok() && handshake.incoming != 0) status = check_duplicate_node(*remote);
   if (!status.ok()) return status;
   if (handshake.incoming == 0) sessions_.set_address(handshake.dialed, remote->raft_address);

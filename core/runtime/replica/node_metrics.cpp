@@ -26,6 +26,7 @@ struct MetricRow {
   bool is_duration() const { return std::string_view(name).ends_with("_seconds"); }
 };
 
+constexpr uint64_t kUnpolledMs = 5'000;
 constexpr const char* kRefusals = "kvstore_lease_refusals_total";
 constexpr const char* kRefusalsHelp =
     "Rejected lease requests and rejected puts with a lease or TTL.";
@@ -38,7 +39,12 @@ constexpr MetricRow kMetricRows[] = {
     {"kvstore_raft_is_leader", "1 if this node is the leader.", "",
      [](const Sources& s) -> uint64_t { return s.raft.role() == raft::Role::kLeader; }},
     {"kvstore_raft_has_leader", "1 if a leader is known.", "",
-     [](const Sources& s) -> uint64_t { return s.raft.leader() != raft::kNoNode; }},
+     [](const Sources& s) -> uint64_t {
+       // A host-only node has no log.  The leader's polls keep its state fresh.
+       if (!s.node.membership().is_host_only(s.node.identity().id))
+         return s.raft.leader() != raft::kNoNode;
+       return s.node.state_age_ms() < kUnpolledMs;
+     }},
     {"kvstore_raft_commit_index", "Newest committed log index.", "",
      [](const Sources& s) -> uint64_t { return s.raft.commit_index().value; }},
     {"kvstore_raft_applied_index", "Newest applied log index.", "",
@@ -216,12 +222,16 @@ void NodeMetrics::update(Node& node, Engine& engine, uint64_t now_ms) {
   if (etcd_) etcd_->update(node, engine, now_ms);
 }
 
-void NodeMetrics::update_peers(const Node& node) {
+void NodeMetrics::update_peers(Node& node) {
   if (peers_ == nullptr) return;
   const raft::RaftNode& raft = node.raft();
   std::map<raft::NodeId, PeerMetrics::Peer> peers;
   for (const MemberInfo& member : node.membership().members()) {
-    if (member.id != node.identity().id) peers[member.id].name = member.name;
+    if (member.id == node.identity().id) continue;
+    peers[member.id].name = member.name;
+    const PeerInfo* peer = member.host_only ? node.parts().peers.find(member.id) : nullptr;
+    peers[member.id].active = peer != nullptr && raft.role() == raft::Role::kLeader &&
+                              last_ms_ < peer->heard_ms + kUnpolledMs;
   }
   const uint64_t last = raft.log().last().index.value;
   for (const raft::PeerStatus& status : raft.peers()) {
@@ -241,16 +251,24 @@ void NodeMetrics::update_keyspaces(const Node& node) {
   for (const std::string& name : keyspaces_->unavailable()) shown[name] = true;
   if (!node.membership().is_host_only(node.identity().id))
     shown.emplace(kDefaultKeyspace, !node.raft().leader());
-  std::erase_if(unavailable_, [&](const auto& series) {
-    if (shown.contains(series.first)) return false;
-    series.second.hide();
+  show(shown, "kvstore_cluster_keyspace_unavailable", "1 if the keyspace has no leader.",
+       &unavailable_);
+  shown.clear();
+  for (const std::string& name : keyspaces_->without_backup()) shown[name] = true;
+  show(shown, "kvstore_cluster_keyspace_without_backup",
+       "Leader: 1 if no agent backs up the keyspace, while others have one.", &without_backup_);
+}
+
+void NodeMetrics::show(const std::map<std::string, bool>& values, const char* name,
+                       const char* help, std::map<std::string, plugin::Metric>* series) const {
+  std::erase_if(*series, [&](const auto& one) {
+    if (values.contains(one.first)) return false;
+    one.second.hide();
     return true;
   });
-  for (const auto& [name, is_unavailable] : shown) {
-    unavailable_
-        .try_emplace(name, table_, KVS_METRIC_GAUGE, "kvstore_cluster_keyspace_unavailable",
-                     "1 if the keyspace has no leader.", "name=\"" + name + '"')
-        .first->second.set(is_unavailable);
+  for (const auto& [keyspace, value] : values) {
+    series->try_emplace(keyspace, table_, KVS_METRIC_GAUGE, name, help, "name=\"" + keyspace + '"')
+        .first->second.set(value);
   }
 }
 

@@ -43,13 +43,16 @@ class NodeMetrics {
     uint64_t value = 0;  // at the last update
   };
 
-  void update_peers(const Node& node);
+  void update_peers(Node& node);
   void update_keyspaces(const Node& node);
+  // Keeps one series for each keyspace in `values`.
+  void show(const std::map<std::string, bool>& values, const char* name, const char* help,
+            std::map<std::string, plugin::Metric>* series) const;
 
   const kvs_metrics* table_;
   PeerMetrics* peers_;
   const KeyspaceMonitor* keyspaces_;
-  std::map<std::string, plugin::Metric> unavailable_;  // by keyspace
+  std::map<std::string, plugin::Metric> unavailable_, without_backup_;  // by keyspace
   std::vector<Series> series_;  // one per row of the table in node_metrics.cpp
   std::optional<EtcdMetrics> etcd_;
   Disk disk_;

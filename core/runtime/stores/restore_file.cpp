@@ -153,9 +153,9 @@ Status read_plan(const std::string& data_dir, RestoreFile* file) {
 
 Status read_voters(const std::string& data_dir, RestoreFile* file) {
   const std::string path = layout::path(data_dir, layout::kRestoreVoters);
-  std::stringstream text;
-  text << std::ifstream(path, std::ios::binary).rdbuf();
-  Result<raft::Configuration> voters = raft::Configuration::decode(text.str());
+  const Result<std::string> text = read_whole_file(path);
+  if (!text) return text.status();
+  Result<raft::Configuration> voters = raft::Configuration::decode(*text);
   if (!voters) return with_path(path, voters.status());
   file->voters = std::move(*voters);
   return Status();

@@ -50,6 +50,14 @@ groups:
           summary: "the keyspace {{ $labels.name }} has no leader and cannot serve writes or linearizable reads"
           action: "Run kvstore-client cluster-status, which names the cause and the remedy."
           runbook: docs/reference/runbook.md#kvstorekeyspaceunavailable
+      - alert: KvstoreKeyspaceWithoutBackup
+        expr: kvstore_cluster_keyspace_without_backup == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "the keyspace {{ $labels.name }} has no backup, while others have one"
+          action: "Run the backup agent without --keyspace, and give its user access to every keyspace."
+          runbook: docs/reference/runbook.md#kvstorekeyspacewithoutbackup
       - alert: KvstoreReplicaDown
         expr: kvstore_cluster_silent_members{keyspace!=""} > 0
         for: 5m
@@ -151,6 +159,14 @@ groups:
           summary: "the damage on {{ $labels.instance }}{{ with $labels.keyspace }} (keyspace {{ . }}){{ end }} is not repaired"
           action: "'kvstore-client cluster-status' says what the repair needs."
           runbook: docs/reference/runbook.md#kvstoredamageremains
+      - alert: KvstoreCannotRestart
+        expr: kvstore_next_start_fails == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} runs, but could not start again"
+          action: "Do not stop it. 'kvstore-client health' names the file or setting to repair."
+          runbook: docs/reference/runbook.md#kvstorecannotrestart
       - alert: KvstorePluginBug
         expr: kvstore_plugin_bugs_total > 0
         labels: {severity: warning}

@@ -226,6 +226,7 @@ func TestVolumesThatWaitForTheirRepairAreNotCalledEmpty(t *testing.T) {
 	w.Leader = ""
 	for name := range w.Nodes {
 		w.Nodes[name] = kvstore.Node{Responds: true, Damaged: true, Problem: "damage"}
+		w.Pods[name].Status.Conditions = nil
 	}
 	w.Status, w.Now = Next(&w.State).Status, w.Now.Add(time.Hour)
 	if need := Next(&w.State).Needs[0]; need.Reason != QuorumLost || strings.Contains(need.Message, "empty") {

@@ -166,7 +166,24 @@ Task<> await_snapshot_client(Call& call) {
   }
 }
 
+// A member that is cut off would deliver a backup that lacks acknowledged writes.
+Task<> await_current_state(Call& call) {
+  const auto nothing = [](sdk::Reader&) {};
+  try {
+    co_await api::read_even_if_fenced(call, api::exempted(engine_call(call)),
+                                      sdk::read_options(KVS_READ_LINEARIZABLE), nothing);
+  } catch (const EngineError& error) {
+    if (error.is_access_error()) co_return;  // the download has rules of its own
+    // The Go client would repeat UNAVAILABLE for ever.
+    throw Status(Code::kFailedPrecondition,
+                 "this member cannot confirm that it has all writes (" + error.message +
+                     "): use another, or save its state with 'kvstore-client snapshot save "
+                     "--consistency stale'");
+  }
+}
+
 Task<> send_snapshot(Call& call, const pb::SnapshotRequest&) {
+  co_await await_current_state(call);
   PaddedSnapshot snapshot(call);
   pb::SnapshotResponse response;
   response.set_version(call.context().options.storage_version());

@@ -1,44 +1,57 @@
 #include "gateway/json.hpp"
 
 #include <algorithm>
+#include <utility>
+#include <vector>
 
 #include <kvstore/sdk/text/json.hpp>
 
+#include <etcd/kv.pb.h>
 #include <google/protobuf/util/json_util.h>
 #include <nlohmann/json.hpp>
 
 #include "net/response_text.hpp"
+#include "rpc/nesting.hpp"
 
 namespace kvstore::grpc::gateway {
 namespace {
 
 namespace util = google::protobuf::util;
 
-// Each element costs far more time and memory than its two or three bytes of text.  protobuf
-// accepts 100 nested objects, and every second one may be in an array.
-constexpr sdk::JsonLimits kJsonLimits{.depth_max = 160, .elements_max = 16384};
+// Each element costs far more time and memory than its two or three bytes of text.  Each level of a
+// transaction is two objects and an array.
+constexpr sdk::JsonLimits kJsonLimits{.depth_max = 3 * kTxnLevelsMax + 4, .elements_max = 16384};
+// protobuf parses 100 nested objects and prints 64, so deeper transactions go level by level.
+constexpr size_t kWholeDepthMax = 32;
 // protobuf continues after a wrong element, and formats the whole path to each of them.
 constexpr size_t kJsonDepthSumMax = 8 * kJsonLimits.elements_max;
 // protobuf's error messages quote the offending value.
 constexpr size_t kJsonErrorBytesMax = 300;
 
-// Returns the length of the object at the start of `text`, without validating its content.
-size_t object_length(std::string_view text) {
+struct ObjectExtent {
+  size_t bytes = 0;
+  size_t depth = 0;
+  size_t depth_sum = 0;  // of all elements
+};
+
+// Measures the object at the start of `text`, without validating its content.
+ObjectExtent measure_object(std::string_view text) {
   if (text.front() != '{') throw Status(Code::kInvalidArgument, "the body must be a JSON object");
-  size_t depth_sum = 0;
+  ObjectExtent extent;
   const sdk::JsonExtent object = sdk::scan_json(text, kJsonLimits, [&](size_t i, size_t depth) {
+    extent.depth = std::max(extent.depth, depth);
     // protobuf would accept it as the start of a string.
     if (text[i] == '\'') throw Status(Code::kInvalidArgument, "JSON strings need double quotes");
-    if (text[i] == ',' || text[i] == '{' || text[i] == '[') depth_sum += depth;
+    if (text[i] == ',' || text[i] == '{' || text[i] == '[') extent.depth_sum += depth;
   });
   using End = sdk::JsonExtent::End;
   if (object.end == End::kIncomplete)
     throw Status(Code::kInvalidArgument, "the JSON object is incomplete");
   if (object.end == End::kTooLarge)
     throw Status(Code::kInvalidArgument, "etcdserver: request is too large");
-  if (object.end == End::kTooDeep || depth_sum > kJsonDepthSumMax)
-    throw Status(Code::kInvalidArgument, "the JSON object is nested too deeply");
-  return object.bytes;
+  if (object.end == End::kTooDeep) throw nested_too_deeply();
+  extent.bytes = object.bytes;
+  return extent;
 }
 
 // Throws if `value`, a message of this type or an array of them, contains an unknown enum name.
@@ -84,26 +97,99 @@ void parse_with_unknown_fields(std::string_view object, Message* message) {
   check_enum_names(document, *message->GetDescriptor());
 }
 
+void parse_whole(std::string_view object, const ObjectExtent& extent, Message* message) {
+  if (extent.depth_sum > kJsonDepthSumMax)
+    throw Status(Code::kInvalidArgument, "the JSON object is nested too deeply");
+  if (!util::JsonStringToMessage({object.data(), object.size()}, message).ok())
+    parse_with_unknown_fields(object, message);
+}
+
+// Moves the nested transactions out of a branch, and leaves empty ones.
+std::vector<nlohmann::json> take_nested(nlohmann::json* txn, const char* branch) {
+  std::vector<nlohmann::json> nested;
+  const auto ops = txn->find(branch);
+  if (ops == txn->end() || !ops->is_array()) return nested;
+  for (nlohmann::json& op : *ops) {
+    for (const char* name : {"request_txn", "requestTxn"}) {
+      if (const auto found = op.find(name); found != op.end() && found->is_object())
+        nested.push_back(std::exchange(*found, nlohmann::json::object()));
+    }
+  }
+  return nested;
+}
+
+void parse_levels(nlohmann::json txn, etcdserverpb::TxnRequest* request) {
+  std::vector nested{take_nested(&txn, "success"), take_nested(&txn, "failure")};
+  const std::string level = txn.dump();
+  parse_whole(level, measure_object(level), request);
+  for (size_t branch = 0; branch < nested.size(); ++branch) {
+    auto& ops = branch == 0 ? *request->mutable_success() : *request->mutable_failure();
+    if (nested[branch].empty()) continue;
+    if (std::ranges::count_if(ops, &etcdserverpb::RequestOp::has_request_txn) !=
+        std::ssize(nested[branch]))
+      throw Status(Code::kInvalidArgument, "an operation has several requests");
+    auto next = nested[branch].begin();
+    for (etcdserverpb::RequestOp& op : ops) {
+      if (op.has_request_txn()) parse_levels(std::move(*next++), op.mutable_request_txn());
+    }
+  }
+}
+
+std::string print_whole(const Message& message) {
+  util::JsonPrintOptions options;
+  options.preserve_proto_field_names = true;
+  std::string text;
+  const auto printed = util::MessageToJsonString(message, &text, options);
+  if (!printed.ok()) throw Status(Code::kInternal, std::string(printed.message()));
+  return text;
+}
+
+void print_levels(const etcdserverpb::TxnResponse& txn, std::string* out) {
+  if (std::ranges::none_of(txn.responses(), &etcdserverpb::ResponseOp::has_response_txn)) {
+    out->append(print_whole(txn));
+    return;
+  }
+  out->push_back('{');
+  if (txn.has_header()) out->append(R"("header":)" + print_whole(txn.header()) + ",");
+  if (txn.succeeded()) out->append(R"("succeeded":true,)");
+  out->append(R"("responses":[)");
+  for (const etcdserverpb::ResponseOp& op : txn.responses()) {
+    if (op.has_response_txn()) {
+      print_levels(op.response_txn(), &out->append(R"({"response_txn":)"));
+      out->push_back('}');
+    } else {
+      out->append(print_whole(op));
+    }
+    out->push_back(',');
+  }
+  out->replace(out->size() - 1, 1, "]}");
+}
+
 }  // namespace
 
 bool take_message(std::string_view* text, Message* message) {
   message->Clear();
   text->remove_prefix(std::min(text->find_first_not_of(" \t\r\n"), text->size()));
   if (text->empty()) return false;
-  const size_t length = object_length(*text);
-  if (!util::JsonStringToMessage({text->data(), length}, message).ok()) {
-    parse_with_unknown_fields(text->substr(0, length), message);
+  const ObjectExtent extent = measure_object(*text);
+  const std::string_view object = text->substr(0, extent.bytes);
+  auto* txn = dynamic_cast<etcdserverpb::TxnRequest*>(message);
+  if (txn != nullptr && extent.depth > kWholeDepthMax) {
+    auto document = sdk::parse_json<nlohmann::json>(object, kJsonLimits);
+    if (document.is_discarded()) throw Status(Code::kInvalidArgument, "the body is not valid JSON");
+    parse_levels(std::move(document), txn);
+  } else {
+    parse_whole(object, extent, message);
   }
-  text->remove_prefix(length);
+  text->remove_prefix(extent.bytes);
   return true;
 }
 
 std::string encode_message(const Message& message) {
-  util::JsonPrintOptions options;
-  options.preserve_proto_field_names = true;
+  const auto* txn = dynamic_cast<const etcdserverpb::TxnResponse*>(&message);
+  if (txn == nullptr) return print_whole(message);
   std::string text;
-  const auto printed = util::MessageToJsonString(message, &text, options);
-  if (!printed.ok()) throw Status(Code::kInternal, std::string(printed.message()));
+  print_levels(*txn, &text);
   return text;
 }
 

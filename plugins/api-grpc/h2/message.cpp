@@ -5,9 +5,15 @@
 #include <kvstore/sdk/text/utf8.hpp>
 
 #include <google/protobuf/descriptor.h>
+#include <google/protobuf/io/coded_stream.h>
+
+#include "rpc/nesting.hpp"
 
 namespace kvstore::grpc::h2 {
 namespace {
+
+// Each level of a transaction is two messages.  libprotobuf's default is 100.
+constexpr int kMessageDepthMax = 2 * kTxnLevelsMax + 2;
 
 // Walks the wire format (https://protobuf.dev/programming-guides/encoding/).
 class SizeEstimator {
@@ -17,7 +23,7 @@ class SizeEstimator {
   uint64_t extra_bytes() const { return fields_ * kFieldBytes + packed_bytes_; }
 
   void add_message(std::string_view in, const google::protobuf::Descriptor& type, int depth) {
-    if (depth > kDepthMax) throw malformed_message();
+    if (depth > kMessageDepthMax) throw nested_too_deeply();
     while (!in.empty()) {
       if (++fields_ > kMessageFieldsMax) {
         throw Status(Code::kResourceExhausted,
@@ -46,7 +52,6 @@ class SizeEstimator {
 
  private:
   enum WireType : uint32_t { kVarint = 0, kFixed64 = 1, kDelimited = 2, kFixed32 = 5 };
-  static constexpr int kDepthMax = 100;  // as in libprotobuf
   static constexpr uint64_t kFieldBytes = 128;
 
   void add_payload(std::string_view payload, const Field* field, int depth) {
@@ -116,6 +121,13 @@ uint64_t estimate_decoded_bytes(std::string_view bytes, const google::protobuf::
   SizeEstimator estimator;
   estimator.add_message(bytes, type, 0);
   return bytes.size() + estimator.extra_bytes();
+}
+
+void parse_message(std::string_view bytes, Message* message) {
+  google::protobuf::io::CodedInputStream in(reinterpret_cast<const uint8_t*>(bytes.data()),
+                                            static_cast<int>(bytes.size()));
+  in.SetRecursionLimit(kMessageDepthMax);
+  if (!message->ParseFromCodedStream(&in) || !in.ConsumedEntireMessage()) throw malformed_message();
 }
 
 Status malformed_message() {

@@ -30,6 +30,9 @@ void append_message(const Message& message, size_t length, std::string* out);
 // message is malformed or has too many fields.
 uint64_t estimate_decoded_bytes(std::string_view bytes, const google::protobuf::Descriptor& type);
 
+// Throws malformed_message().
+void parse_message(std::string_view bytes, Message* message);
+
 Status malformed_message();
 
 // These remove their result from `in`, or throw malformed_message().

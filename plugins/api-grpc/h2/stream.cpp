@@ -251,8 +251,7 @@ Input Http2Stream::receive(Message* request) {
   if (decoded_bytes > kSmallBufferBytes && !shared_.account->has_room(decoded_bytes)) {
     throw busy(kNoMemoryText);
   }
-  if (!request->ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
-    throw malformed_message();
+  parse_message(bytes, request);
   call_->set_request_bytes(decoded_bytes);
   if (!headers_.method->streams_requests) {
     close_input();

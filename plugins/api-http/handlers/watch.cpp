@@ -69,12 +69,16 @@ Response stream_response(WatchFormat format) {
 }
 
 // Sends what the watch delivers until it ends.
-Task<> follow(Exchange& exchange, WatchStream* stream, bool is_long_poll) {
+Task<> follow(Exchange& exchange, WatchStream* stream, bool has_begun) {
   while (true) {
     co_await exchange.writable();
     StreamPiece piece = stream->take(exchange.now_ns());
-    if (piece.response) co_return exchange.respond(std::move(*piece.response));
-    if (!is_long_poll) exchange.write(piece.text);
+    if (piece.response) {
+      has_begun = exchange.begin_response(std::move(*piece.response));
+      if (!has_begun) co_return;
+      continue;
+    }
+    if (has_begun) exchange.write(piece.text);
     if (piece.end) co_return;
     if (!piece.text.empty()) continue;
     if (exchange.is_stopping()) throw EngineError(KVS_E_CLOSED, "the server is shutting down");
@@ -96,13 +100,13 @@ Task<> handle_watch(Context& context, const Request& request, Exchange& exchange
   if (request.head.getMethod() == "HEAD") co_return exchange.respond(std::move(response));
   if (plan.from_revision == 0) plan.from_revision = plan.local_revision + 1;
   call.deadline_ns = 0;
-  WatchStream stream(&exchange, call, plan);
+  WatchStream stream(&context, &exchange, request.group, call, plan);
   exchange.begin_watch();
   const bool is_long_poll = plan.format == WatchFormat::kDocument;
   response.more_bytes.reset();
   response.close = true;
   if (!is_long_poll) exchange.begin_response(std::move(response));
-  co_await follow(exchange, &stream, is_long_poll);
+  co_await follow(exchange, &stream, !is_long_poll);
 }
 
 }  // namespace

@@ -43,6 +43,7 @@ Status SimNode::meet(const wire::Handshake& remote, raft::NodeId dialed) {
   Status validation = node::validate_handshake(
       view_.identity, view_.membership, remote,
       node::is_provisional(dialed) ? raft::kNoNode : dialed, config.cluster.membership);
+  if (validation.ok() && !dialed) validation = node::check_probation(view_.identity);
   if (node::claims_us(view_.identity, remote)) {
     enter_later(0, [this, remote](node::Node&) { controller_->on_foreign_handshake(remote); });
   }

@@ -56,7 +56,7 @@ TEST_CASE("an allowance admits one second's calls at once, and then its rate") {
 
 TEST_CASE("a large response delays the next call until its bytes are paid") {
   Allowance allowance({"", "", "", "", 0, 1'000});
-  allowance.charge(4'000, kNow);
+  allowance.charge(4'000, 0, kNow);
   CHECK(allowance.try_call(kNow) == 3 * kSecond);
   CHECK(allowance.try_call(kNow + 3 * kSecond) == 0);
 }

@@ -87,7 +87,7 @@ TEST_CASE_FIXTURE(Files, "a command must print a key and succeed in time") {
   for (const char* endless : {"sleep 1000", "yes"}) {
     CHECK(
         host::KeySources(std::chrono::milliseconds(50)).load(script(endless)).status().message() ==
-        "/bin/sh did not print a key and exit within 50 ms");
+        "/bin/sh did not exit within 50 ms");
   }
 }
 

@@ -119,7 +119,7 @@ class Agent {
       : options_(options),
         monitor_(monitor),
         key_(std::string(kStatusPrefix) + options.name),
-        destination_(Destination::open(options.destination).value()->name()),
+        destination_(options.open_destination()->name()),
         cluster_(std::move(client)) {}
 
   Failure tick();
@@ -267,7 +267,7 @@ Failure Agent::follow_new_cluster(const client::Error& error) {
 // Looks for the holder's base, because the name of a destination depends on the host.
 Failure Agent::check_destination(const HolderStatus& holder, const std::string& cluster) {
   if (!options_.all_keyspaces || holder.base_time_ms <= holder_base_ms_) return std::nullopt;
-  const auto contents = read_contents(*Destination::open(options_.destination).value());
+  const auto contents = read_contents(*options_.open_destination());
   if (!contents) return fail_to_start(contents.status());
   const std::vector<BaseFile> bases = contents->of(cluster).bases;
   if (bases.empty() || bases.back().time_ms < holder.base_time_ms) {

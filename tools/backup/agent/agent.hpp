@@ -9,6 +9,7 @@
 
 #include <kvstore/client/client.hpp>
 
+#include "backup/mounts.hpp"
 #include "backup/retention.hpp"
 #include "seal/cipher.hpp"
 
@@ -31,6 +32,11 @@ struct AgentOptions {
   bool allows_plaintext = false;  // an encrypted cluster needs no key
   std::counting_semaphore<>* base_slots = nullptr;  // limits the concurrent bases of several agents
   bool all_keyspaces = false;                       // set by run_cluster_agent()
+  std::string mount_point = mount_point_of(destination);  // at the start
+
+  std::unique_ptr<Destination> open_destination() const {
+    return Destination::open(destination, mount_point).value();
+  }
 };
 
 // Waits until the given time.  Returns false at once if the agent must stop.

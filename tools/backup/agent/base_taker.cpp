@@ -92,7 +92,7 @@ void BaseTaker::run() {
 
 bool BaseTaker::step(client::Client& client) {
   // Pruning comes first, because the destination may be full.
-  if (Clock::now() >= next_check_) check_catalog();
+  if (session_.has_recovered.exchange(false) || Clock::now() >= next_check_) check_catalog();
   const client::Result<std::string> settings = read_settings(client);
   if (!settings) {
     session_.monitor.log_failure("read the access rules and namespaces", settings.error());
@@ -209,6 +209,34 @@ Status BaseTaker::prune(const Catalog& catalog) {
   return status;
 }
 
+void BaseTaker::drop_damaged(Catalog* catalog) {
+  Monitor& monitor = session_.monitor;
+  const Result<std::vector<std::string>> damaged =
+      session_.recent_files.find_damaged(*session_.destination, *catalog, session_.options.key);
+  if (session_.is_stopped()) return;
+  if (!damaged) return monitor.log_failure("check the stored files", damaged.status().message());
+  uint64_t last_damaged = 0;
+  const auto is_damaged = [&](const auto& file, uint64_t revision) {
+    const bool found = std::ranges::count(*damaged, catalog->path_of(file)) != 0;
+    if (found) last_damaged = std::max(last_damaged, revision);
+    return found;
+  };
+  std::erase_if(catalog->bases, [&](const BaseFile& f) { return is_damaged(f, f.revision); });
+  std::erase_if(catalog->changes, [&](const ChangeFile& f) { return is_damaged(f, f.last); });
+  for (const std::string& path : *damaged) {
+    if (!reported_damage_.insert(path).second) continue;
+    monitor.log(fmt::format("{}/{} was damaged after it was stored: check the storage",
+                            session_.destination->name(), path));
+    monitor.set_base({});
+    ++monitor.gaps;
+  }
+  // Until then, the files keep a restore from taking an older state for the newest.
+  if (damaged->empty() || catalog->bases.empty() || catalog->bases.back().revision < last_damaged)
+    return;
+  if (Status s = session_.destination->remove(*damaged); !s.ok())
+    monitor.log_failure("remove the damaged files", s.message());
+}
+
 void BaseTaker::check_catalog() {
   Monitor& monitor = session_.monitor;
   next_check_ = Clock::now() + kIdleIntervals * tick_of(session_.options);
@@ -217,7 +245,8 @@ void BaseTaker::check_catalog() {
   const Result<Contents> contents = read_contents(*session_.destination);
   if (session_.is_stopped()) return;
   if (!contents) return monitor.log_failure("list the backups", contents.status().message());
-  const Catalog catalog = contents->of(session_.cluster);
+  Catalog catalog = contents->of(session_.cluster);
+  drop_damaged(&catalog);
   record_markers(catalog);
   if (!catalog.verified.empty()) monitor.verified_time_ms = catalog.verified.back().base_time_ms;
   const Result<Chain> chain = catalog.newest_chain();

@@ -36,6 +36,8 @@ class BaseTaker {
   const char* reason_for_base(const std::string& settings) const;
   // Prunes, and requires a base if files of the newest chain are missing.
   void check_catalog();
+  // Requires a base for the damaged files, and removes them once there is one.
+  void drop_damaged(Catalog* catalog);
   void record_markers(const Catalog& catalog);
   // Keeps what any backup in the folder keeps.
   Status prune(const Catalog& catalog);
@@ -46,7 +48,7 @@ class BaseTaker {
   std::string base_settings_;  // as read before the last base; empty: there is none
   Clock::time_point next_check_;
   bool has_recorded_owner_ = false;
-  std::set<std::string> reported_owners_;
+  std::set<std::string> reported_owners_, reported_damage_;
   int pause_ticks_ = 1;  // after a failure
   std::atomic<bool> has_unsaved_settings_{false}, must_finish_{false};
   bool is_last_step_ = false;  // the current step began after finish()

@@ -118,7 +118,7 @@ class ClusterAgent {
   std::mutex log_mutex_;
   const AgentLog log_;
   Monitor monitor_{options_, log_};
-  const std::unique_ptr<Destination> destination_ = Destination::open(options_.destination).value();
+  const std::unique_ptr<Destination> destination_ = options_.open_destination();
   std::counting_semaphore<> base_slots_{kConcurrentBasesMax};
   std::optional<client::Client> client_;
   std::optional<client::Error> error_;  // of the last tick

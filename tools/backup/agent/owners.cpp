@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "backup/store.hpp"
+#include "common/process.hpp"
 #include "seal/sealed_file.hpp"
 
 namespace kvstore::backup {
@@ -34,9 +35,9 @@ Result<Owner> read_owner(Destination& destination, const Catalog& catalog, const
   std::string text;
   const Status read = destination.read(catalog.path_of(file), [&](Bytes piece) {
     text += piece.substr(0, kOwnerBytesMax - text.size());
-    return Status();
+    return Status(text.size() < kOwnerBytesMax ? Code::kOk : Code::kEnd);
   });
-  if (!read.ok()) return read;
+  if (!read.ok() && read.code() != Code::kEnd) return read;
   Owner owner{file.owner, std::nullopt};
   auto marker = sdk::parse_json<nlohmann::json>(text);
   if (!marker.is_object() || marker["format"] != kOwnerFormat) return owner;
@@ -79,7 +80,7 @@ std::vector<StoredFile> files_to_prune(const Catalog& catalog, Retention own,
     if (!other.retention) return {};
     own = combine(own, *other.retention);
   }
-  return obsolete_files(catalog, own);
+  return obsolete_files(catalog, own, tools::unix_time_ms());
 }
 
 Result<std::vector<Owner>> read_other_owners(Destination& destination, const Catalog& catalog,

@@ -191,8 +191,11 @@ Recorder::Failure Recorder::record(client::Client& reader, const client::Change&
 
 Recorder::Failure Recorder::append(const Change& change, bool more) {
   Lock lock(mutex_);
-  while (!is_in_revision_ && !watch_cancel_.is_cancelled() && writer_ &&
-         writer_->file().bytes() >= kChangeFileBytesMax) {
+  // A file has its latest time, which would hide that a clock has been corrected.
+  const bool goes_back = precedes(change.origin.time_ms, last_time_ms_);
+  while (!is_in_revision_ && !watch_cancel_.is_cancelled() &&
+         ((writer_ && writer_->file().bytes() >= kChangeFileBytesMax) ||
+          (goes_back && has_revisions()))) {
     is_urgent_ = true;
     changed_.notify_all();
     changed_.wait(lock);
@@ -201,9 +204,10 @@ Recorder::Failure Recorder::append(const Change& change, bool more) {
   is_recording_ = false;
   awaited_revision_ = 0;
   is_in_revision_ = true;
-  if (!change.key.starts_with(kStatusPrefix)) {
+  last_time_ms_ = change.origin.time_ms;
+  if (const bool is_recorded = !change.key.starts_with(kStatusPrefix); is_recorded || goes_back) {
     Status status = open_file();
-    if (status.ok()) status = writer_->add(change);
+    if (status.ok() && is_recorded) status = writer_->add(change);
     if (!status.ok()) return client::Error{client::ErrorKind::kRefused, "io", status.message()};
   }
   time_ms_ = std::max(time_ms_, change.origin.time_ms);

@@ -68,6 +68,7 @@ class Recorder {
 
   // Watch thread only.
   LeaseTtls leases_;
+  uint64_t last_time_ms_ = 0;            // of the last change
   std::optional<ChangeFile> last_seen_;  // the newest revision that a watch delivered, and its time
 
   // Upload thread only.

@@ -35,7 +35,7 @@ Session::Session(const AgentOptions& agent_options, Monitor& agent_monitor, std:
     : options(agent_options),
       monitor(agent_monitor),
       cluster(std::move(cluster_id)),
-      destination(Destination::open(options.destination).value()) {}
+      destination(options.open_destination()) {}
 
 client::Result<client::Client> Session::connect(size_t first_server) const {
   client::ClientOptions own = options.client;
@@ -58,7 +58,9 @@ Status Session::store(const std::string& name, const ScratchFile& file, Delay* d
   Status status = destination->put(cluster + "/" + name, file);
   // rclone can take minutes to fail, because it retries.
   if (status.ok() || is_stopped()) *upload_time = Clock::now() - began;
+  if (has_failed_.exchange(!status.ok()) && status.ok()) has_recovered = true;
   if (status.ok()) {
+    recent_files.add(cluster + "/" + name, file.bytes());
     delay->end();
   } else {
     delay->limit(patience_of(options));

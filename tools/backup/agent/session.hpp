@@ -5,6 +5,7 @@
 #include <condition_variable>
 
 #include "backup/agent/monitor.hpp"
+#include "backup/agent/recent_files.hpp"
 #include "backup/change_file.hpp"
 
 namespace kvstore::backup {
@@ -95,13 +96,16 @@ class Session {
   const std::unique_ptr<Destination> destination;
   Delay record_delay;  // of the open change file in TMPDIR
   Delay base_delay;
-  std::atomic<bool> has_feed{false};  // the cluster has reached kv::kMirrorLevel
+  RecentFiles recent_files;
+  std::atomic<bool> has_recovered{false};  // a file was stored after a failure
+  std::atomic<bool> has_feed{false};       // the cluster has reached kv::kMirrorLevel
 
  private:
   Status store(const std::string& name, const ScratchFile& file, Delay* delay,
                std::atomic<Clock::duration>* upload_time);
 
   Delay changes_delay_;
+  std::atomic<bool> has_failed_{false};
   const client::CancelToken cancel_;
   std::atomic<uint64_t> required_revision_{1};  // every base has at least revision 1
   std::atomic<uint64_t> required_events_{0};

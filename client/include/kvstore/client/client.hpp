@@ -185,7 +185,8 @@ class Client {
   // Makes the contacted node's state durable and compacts its log.  Safe to retry.
   Result<TakenSnapshot> take_snapshot();
 
-  Result<ClusterStatus> status();
+  // `with_health` also asks each member for its failed checks, which `json` then has.
+  Result<ClusterStatus> status(bool with_health = false);
 
   // Adds a node, or updates a member's address and role.  Waits for the node until the timeout.
   Result<AddResult> add_member(const std::string& name, const std::string& address, bool learner);

@@ -1,0 +1,86 @@
+"""Goal: the copies of a cluster's machines never mix with the originals, and a real move still works.
+
+Method: copies the data directories of running nodes, and starts them on other ports.
+"""
+import shutil
+
+from harness import Cluster, Node, _cleanup, equal, free_port, wait_for
+from harness.api import ok, request
+from harness.keyspaces import create
+
+
+def list_members(nodes):
+    for node in nodes:
+        node.flags = ["--initial-members", ",".join(f"{one.name}={one.raft_address}" for one in nodes)]
+
+
+def clone(cluster):
+    folder = cluster.dir / "clones"
+    clones = [Node(node.name, folder, node.flags, node.settings, None) for node in cluster.nodes]
+    for node, copy in zip(cluster.nodes, clones):
+        node.pause()
+        shutil.copytree(node.data_dir, copy.data_dir, ignore=shutil.ignore_patterns("ballast"))
+        node.resume()
+    return _cleanup(folder, clones), clones
+
+
+def write(node, key):
+    for path in "", "/keyspaces/a":
+        wait_for(f"a put to {node.raft_address}", lambda path=path: request(node, "PUT", f"{path}/kv/{key}", "v")[0] < 300)
+
+
+def keys(node, path=""):
+    def read():
+        status, _, body = request(node, "GET", path + "/kv")
+        return status == 200 and [item["key"] for item in body["items"]]
+    return wait_for(f"the keys of {node.raft_address}", read)
+
+
+def test_clones_form_their_own_cluster_while_a_member_restarts():
+    with Cluster(3) as cluster:
+        create(cluster[0], "a")
+        write(cluster[0], "both")
+        cleanup, clones = clone(cluster)
+        with cleanup:
+            list_members(clones)
+            cluster[2].stop()
+            for copy in reversed(clones):
+                copy.start()
+            write(clones[2], "clone")
+            cluster[2].start()
+            write(cluster[2], "original")
+            for path in "", "/keyspaces/a":
+                equal([keys(node, path) for node in cluster.nodes], [["both", "original"]] * 3)
+                equal([keys(node, path) for node in clones], [["both", "clone"]] * 3)
+            assert clones[0].status()["cluster_id"] != cluster[0].status()["cluster_id"]
+
+
+def test_a_lone_clone_never_replaces_its_original():
+    with Cluster(3) as cluster:
+        ok(cluster[0], "PUT", "/kv/a", "v")
+        cleanup, [copy, *_] = clone(cluster)
+        with cleanup:
+            copy.start()
+            wait_for("the explanation", lambda: b"copy of its data directory" in copy.http("GET", "/api/v1/health")[1])
+            cluster[0].stop()
+            copy.stop()
+            copy.start()
+            assert request(copy, "PUT", "/kv/clone?timeout=3s", "v")[0] >= 500
+            cluster[0].restart()
+            equal(keys(cluster[0]), ["a"])
+
+
+def test_members_can_move():
+    with Cluster(3) as cluster:
+        create(cluster[0], "a")
+        identity = cluster[0].status()["cluster_id"]
+        for moved in cluster.nodes[:1], cluster.nodes:
+            for node in moved:
+                node.stop()
+                node.raft_address = f"127.0.0.1:{free_port()}"
+            list_members(cluster.nodes)
+            for node in moved:
+                node.start()
+            for node in cluster.nodes:
+                write(node, "k")
+                equal(node.status()["cluster_id"], identity)
