@@ -6,6 +6,9 @@
 
 #include <unistd.h>
 
+// That of jemalloc, which a build with a sanitizer lacks.
+extern "C" [[gnu::weak]] int mallctl(const char*, void*, size_t*, void*, size_t);
+
 namespace kvstore::host {
 namespace {
 
@@ -36,6 +39,13 @@ uint64_t memory_limit_bytes(const std::string& root) {
     }
   }
   return limit;
+}
+
+void adapt_allocator(uint64_t budget_bytes) {
+  if (mallctl == nullptr || budget_bytes > uint64_t{1} << 30) return;
+  ssize_t decay_ms = 100;
+  for (const char* name : {"arenas.dirty_decay_ms", "arena.0.dirty_decay_ms"})
+    mallctl(name, nullptr, nullptr, &decay_ms, sizeof decay_ms);
 }
 
 std::optional<uint64_t> lowered_default(const Json& setting, const Json& usual,

@@ -13,6 +13,10 @@ namespace kvstore::host {
 // that is less.  `root` is the folder that has proc/ and sys/.
 uint64_t memory_limit_bytes(const std::string& root = "");
 
+// With a small budget, the allocator must not keep freed memory for its usual 10 s.  Call this
+// before other threads allocate.
+void adapt_allocator(uint64_t budget_bytes);
+
 // A setting with the keyword "x-memory-divisor": N in its schema defaults to at most 1/N of the
 // budget.  Returns that value if it is below `usual`, the setting's default.
 std::optional<uint64_t> lowered_default(const Json& setting, const Json& usual,

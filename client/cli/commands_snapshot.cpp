@@ -64,6 +64,7 @@ Status show_all_keyspaces(const Options& options, SnapshotInput* source, const s
     Progress progress(io, "snapshot status");
     const Status status = read_keyspace_part(source, keyspace.name, key, &progress, &reader);
     if (!status.ok()) return in_keyspace(keyspace.name, status);
+    if (Status s = check_cluster(options, *source, reader); !s.ok()) return s;
     Json document = document_of(reader);
     document["settings"] = Json::parse(keyspace.settings);
     report.add(keyspace.name, document,

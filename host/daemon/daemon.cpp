@@ -41,6 +41,7 @@
 #include "host/loader.hpp"
 #include "host/log_levels.hpp"
 #include "host/log_output.hpp"
+#include "host/memory_budget.hpp"
 #include "host/metrics.hpp"
 #include "host/plugin_options.hpp"
 #include "host/services.hpp"
@@ -386,6 +387,7 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
   if (Status s = check_no_secret_flags(config, line.flag_keys, loader); !s.ok()) {
     return report_error(s.message(), kExitUsage);
   }
+  adapt_allocator(config.limits.memory_budget_bytes());
   adapt_defaults(&config, loader);
   if (Status s = read_option_units(&config, loader); !s.ok()) {
     return report_error(line.config_prefix + s.message(), kExitUsage);

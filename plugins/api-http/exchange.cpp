@@ -5,6 +5,7 @@
 
 #include <kvstore/sdk/site.hpp>
 
+#include "api/cursor.hpp"
 #include "service.hpp"
 
 namespace kvstore::http {
@@ -134,6 +135,23 @@ bool Exchange::may_write() const {
 }
 
 // ---- The response
+
+// The workers can be faster than this thread, so a page counts from the moment that it exists.
+Task<> Exchange::respond_with_page(kvs_call call, kvs_read_options options, bool has_cursor,
+                                   std::function<Response(const sdk::Reader&)> build) {
+  Response response;
+  Permit room;
+  const auto list = [&, client = admission_.client](const sdk::Reader& reader) {
+    Response built = build(reader);
+    room = service_.reserve_bytes(built.body.size(), client);
+    response = std::move(built);
+  };
+  Task<> page = api::await_page(
+      api::read(*this, call, options, std::ref(list), api::ReadCost::kScan), has_cursor);
+  co_await page;
+  room.release();
+  respond(std::move(response));
+}
 
 void Exchange::respond(Response response) {
   if (is_cancelled() || session_.has_responded()) return;

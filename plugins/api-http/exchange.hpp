@@ -46,6 +46,9 @@ class Exchange final : public api::Call {
 
   // ---- For handlers
 
+  // Responds with the page that `build` makes on a worker.
+  Task<> respond_with_page(kvs_call call, kvs_read_options options, bool has_cursor,
+                           std::function<Response(const sdk::Reader&)> build);
   void respond(Response response);
   // Counts `part` in the metrics as a request of this route. The request itself then does not
   // count.

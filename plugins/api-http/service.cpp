@@ -234,24 +234,24 @@ void Service::reserve_body(const Route& route, const Request& request, Admission
   const uint64_t length = request.content_length.value_or(route.body_bytes_max);
   if (length <= kSmallBodyBytes || route.body_bytes_max == 0) return;
   // An upload holds two parts in memory.
-  reserve_bytes(length > route.body_bytes_max ? 2 * route.body_bytes_max : length, admission);
+  admission->body = reserve_bytes(length > route.body_bytes_max ? 2 * route.body_bytes_max : length,
+                                  admission->client);
 }
 
-void Service::reserve_bytes(uint64_t bytes, Admission* admission) {
-  admission->body = Permit::acquire(&body_bytes_, admission->client, bytes);
-  if (!admission->body.is_held()) {
-    throw saturated("max_body_bytes", body_bytes_, admission->client, bytes,
-                    " bytes of request and response bodies in progress (");
-  }
+Permit Service::reserve_bytes(uint64_t bytes, uint64_t client) {
+  if (bytes <= kSmallBodyBytes) return {};
+  Permit permit = Permit::acquire(&body_bytes_, client, bytes);
+  if (permit.is_held()) return permit;
+  throw saturated("max_body_bytes", body_bytes_, client, bytes,
+                  " bytes of request and response bodies in progress (");
 }
 
 void Service::bound_response(const Request& request, Admission* admission, Response* response) {
   if (admission->route == nullptr || admission->route->route_class != RouteClass::kData) return;
   admission->body.release();  // the request body
   const uint64_t bytes = response->more_bytes != 0u ? kSourceBytes : response->body.size();
-  if (bytes <= kSmallBodyBytes) return;
   try {
-    reserve_bytes(bytes, admission);
+    admission->body = reserve_bytes(bytes, admission->client);
   } catch (const ApiError& e) {
     if (request.head.getMethod() == "GET") *response = error_response(e);
   }

@@ -118,7 +118,7 @@ def test_contradictions_and_missing_values():
             assert message in cli.err, (line, cli.err)
         cli("snapshot status file --cluster 00000000-0000-4000-8000-000000000000", 5)
         assert "not of --cluster" in cli.err
-        cli("bench --keyspace missing --count 1 --warmup 0", 1)
+        cli("bench --keyspace missing --count 1 --warmup 0", 5)
         assert "'keyspace list'" in cli.err
         equal(cli("get k --output -"), "v")
         equal(cli("list k --prefix --keys-only"), "k\n")

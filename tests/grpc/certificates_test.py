@@ -24,12 +24,13 @@ class Files:
         self.keys = [self.dir / f"{number}.key" for number in range(4)]
         for key in self.keys:
             subprocess.run(["openssl", "genrsa", "-out", key, "2048"], check=True, capture_output=True)
+            subprocess.run(["openssl", "pkey", "-in", key, "-pubout", "-out", key.with_suffix(".pub")], check=True)
 
     def issue(self, name, key, extensions, issuer=None):
         """Returns the paths of the certificate and its key."""
         path, key = self.dir / f"{next(self._numbers)}.crt", self.keys[key]
         path.with_suffix(".ext").write_text("\n".join(extensions))
-        signer = ["-CA", issuer[0], "-CAkey", issuer[1], "-force_pubkey", key] if issuer else ["-key", key]
+        signer = ["-CA", issuer[0], "-CAkey", issuer[1], "-force_pubkey", key.with_suffix(".pub")] if issuer else ["-key", key]
         subprocess.run(["openssl", "x509", "-new", "-subj", f"/CN={name}", "-extfile", path.with_suffix(".ext"),
                         *signer, "-out", path], check=True, capture_output=True)
         return path, key

@@ -57,13 +57,20 @@ class Peers(contextlib.ExitStack):
 
     def __init__(self, cluster):
         super().__init__()
-        self.cut_off, self._nodes = None, cluster.nodes
+        self.cut_off, self._nodes, self._relays = None, cluster.nodes, []
         self.callback(setattr, self, "cut_off", None)
         for node in self._nodes:
             relay = self.enter_context(Relay(int(node.raft_address.split(":")[1]), functools.partial(self._serve, node)))
+            self._relays.append(relay)
             node.settings["advertise_address"] = relay.address
             for other in self._nodes:
                 other.flags = [flag.replace(node.raft_address, relay.address) for flag in other.flags]
+
+    def reset(self):
+        """Ends all open connections."""
+        for connection in (one for relay in self._relays for one in list(relay.accepted)):
+            with contextlib.suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)
 
     def _serve(self, target, link):
         ports = f"sport = :{link.client.getpeername()[1]} and dport = :{link.client.getsockname()[1]}"

@@ -230,10 +230,10 @@ def test_data_directory():
         start = lambda *change: [str(changed(word, *change) if word == node.data_dir else word)
                                  for word in node.command()[1:]]
         check("kvstore-server", [
-            Row("node.json", MIB, "bytes", lambda n: start("node.json*", b"", n), "node.json", [MIB + 1, KIB * MIB]),
+            Row("node.json", 16 * MIB, "bytes", lambda n: start("node.json*", b"", n), "node.json"),
             Row("node.json, depth", 64, "levels", lambda n: start("node.json*", deep(n, b'{"crc32c":', b"}")),
                 "node.json", [64, 400_000]),
-            *(Row(name, MIB, "bytes", lambda n, name=name: start(name, b"", n), None, [MIB + 1, KIB * MIB])
+            *(Row(name, 16 * MIB, "bytes", lambda n, name=name: start(name, b"", n), None)
               for name in ("keyring", "keyspaces", "disk.json", "HISTORY", "DAMAGED", "acknowledged.json",
                            "restore.json", "state/ENGINE", "state/CURRENT"))])
 

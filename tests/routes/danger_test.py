@@ -21,6 +21,7 @@ def test_a_member_that_cannot_dial_is_not_ready():
     with Peers(cluster) as peers, cluster:
         node = cluster.followers()[0]
         peers.only_outgoing, peers.cut_off = True, node
+        peers.reset()  # behind a firewall, they would time out
         wait_for("the probe to fail", lambda: node.http("GET", "/readyz")[0] == 503 and "replication" in health(node))
         peers.cut_off = None
         node.wait_ready()
@@ -39,7 +40,7 @@ def test_what_would_stop_the_next_start():
         key.write_bytes(good)
         node.reload()
         wait_for("the all-clear", lambda: json.loads(health(node))["status"] == "ok")
-        for setting in "log_file=/missing/log", "audit.file=/proc/missing/audit":
+        for setting in "log_file=/missing/log", "audit.file=/dev/null/audit":
             assert "a start will fail" in run_server(node, "--check-config", "--set", setting, code=1)
 
 
@@ -60,7 +61,7 @@ def test_a_keyspace_without_a_backup():
         create(node, "forgotten")
         with Agent(cluster, cluster.dir / "to", "--keyspace=default"):
             wait_for("the metric", lambda: node.metric('kvstore_cluster_keyspace_without_backup{name="forgotten"'))
-            assert "forgotten" in run_client(node, "cluster-status").stdout.partition("backup")[2]
+            assert "'forgotten' has no backup" in run_client(node, "cluster-status").stdout
 
 
 def test_the_status_shows_an_alarm():

@@ -22,15 +22,17 @@ CopyCheck::CopyCheck(Node* node, const ClusterOptions& options) : node_(*node) {
   for (const ListedNode& one : options.initial_members)
     listed_[provisional_id(one.address)] = one.address;
   listed_.erase(provisional_id(ctx_.identity().raft_address));
-  ctx_.mutable_identity().is_on_probation = former_place() != nullptr;
+  // The node decodes its membership only later, and then dials the members at once.
+  const Result<Membership> recorded = Membership::decode(ctx_.raft().configuration());
+  ctx_.mutable_identity().is_on_probation = recorded && former_place(*recorded) != nullptr;
 }
 
-const MemberInfo* CopyCheck::former_place() const {
+const MemberInfo* CopyCheck::former_place(const Membership& membership) const {
   const Identity& self = ctx_.identity();
-  const MemberInfo* own = ctx_.membership().find(self.id);
+  const MemberInfo* own = membership.find(self.id);
   // A node without peers cannot mix with any.
   const bool has_moved = has_moved_ && own != nullptr && own->address != self.raft_address &&
-                         ctx_.membership().members().size() > 1 && !self.is_original(own->address);
+                         membership.members().size() > 1 && !self.is_original(own->address);
   return has_moved ? own : nullptr;
 }
 
@@ -60,7 +62,7 @@ uint64_t CopyCheck::probation_ms() const {
 
 void CopyCheck::tick(uint64_t now_ms) {
   if (!since_ms_) since_ms_ = now_ms;
-  const bool has_moved = former_place() != nullptr;
+  const bool has_moved = former_place(ctx_.membership()) != nullptr;
   if (has_moved && ctx_.raft().reverted())
     return leave_original("it lacks entries that the original has acknowledged");
   if (!ctx_.identity().is_on_probation || (has_moved && now_ms - *since_ms_ < probation_ms()))
@@ -71,7 +73,7 @@ void CopyCheck::tick(uint64_t now_ms) {
 }
 
 void CopyCheck::on_rejected(const Status& why, raft::NodeId dialed) {
-  const MemberInfo* own = former_place();
+  const MemberInfo* own = former_place(ctx_.membership());
   if (own == nullptr) return;
   if (why.code() == Code::kEnd && dialed == provisional_id(own->address)) has_moved_ = false;
   if (proves_copy(why) || (comes_from_copy(why) && listed_.contains(dialed)))

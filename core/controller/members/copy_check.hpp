@@ -26,7 +26,7 @@ class CopyCheck {
 
  private:
   // Returns null unless the configuration has another address for this node.
-  const MemberInfo* former_place() const;
+  const MemberInfo* former_place(const Membership& membership) const;
   uint64_t probation_ms() const;
   void leave_original(const std::string& evidence);
 

@@ -54,15 +54,11 @@ Task<> handle_history(Context& context, const Request& request, Exchange& exchan
   api::PageStart start{{}, parse_read_options(params, context.config.default_read)};
   if (cursor != nullptr) start = api::open_cursor(*cursor, start.read);
   options.cursor = sdk::slice(start.position);
-  Response response;
   const auto list = [&](const Reader& reader) {
-    response = history_response(context, reader, options);
+    return history_response(context, reader, options);
   };
-  Task<> page =
-      api::await_page(api::read(exchange, call, start.read, std::ref(list), api::ReadCost::kScan),
-                      cursor != nullptr);
+  Task<> page = exchange.respond_with_page(call, start.read, cursor != nullptr, std::ref(list));
   co_await page;
-  exchange.respond(std::move(response));
 }
 
 }  // namespace

@@ -182,17 +182,16 @@ Task<> handle_kv_list(Context& context, const Request& request, Exchange& exchan
     co_await stream;
     co_return;
   }
-  Response response;
   const auto list = [&](const Reader& reader) {
-    response = count_only ? count_response(context, std::move(plan), reader, deadline_ns, lines)
-                          : page_response(context, std::move(plan), reader, deadline_ns);
+    Response response = count_only
+                            ? count_response(context, std::move(plan), reader, deadline_ns, lines)
+                            : page_response(context, std::move(plan), reader, deadline_ns);
     response.revision = reader.revision();
     response.term = reader.term();
+    return response;
   };
-  Task<> page = api::await_page(
-      api::read(exchange, call, plan.read, std::ref(list), api::ReadCost::kScan), has_cursor);
+  Task<> page = exchange.respond_with_page(call, plan.read, has_cursor, std::ref(list));
   co_await page;
-  exchange.respond(std::move(response));
 }
 
 }  // namespace
