@@ -134,12 +134,19 @@ Status check_quota(const Config& c) {
              "raises an alarm that only etcd's API can clear; add --compatibility etcd");
 }
 
+Status check_memory(const Config& c) {
+  if (c.limits.memory_bytes == 0 || c.limits.memory_bytes >= 64 << 20) return Status();
+  return bad("/limits/memory_bytes", std::to_string(c.limits.memory_bytes) +
+                                         " bytes is less than 64MiB; is the unit missing?");
+}
+
 constexpr Constraint kConstraints[] = {{"bind_address", check_reachable},
                                        {"leader_zones", check_zones},
                                        {"initial_members", check_bootstrap},
                                        {"encryption", check_old_key},
                                        {"apis", check_apis},
                                        {"limits", check_quota},
+                                       {"limits", check_memory},
                                        {"tls", [](const Config& c) { return check_tls(c.tls); }},
                                        {"raft", check_raft}};
 

@@ -20,7 +20,7 @@ constexpr size_t kImportBufferBytes = size_t{256} << 10;
 constexpr size_t kContextBytes = 256;
 constexpr int kImportDepthMax = 8;
 constexpr const char* kHowToExport =
-    "exports come from kvstore-client list --all --format json, Consul's GET /v1/kv/?recurse, or "
+    "exports come from kvstore-client export, Consul's GET /v1/kv/?recurse, or "
     "etcdctl get --prefix \"\" -w json";
 constexpr const char* kHowToList = R"(--delete needs one {"key":"NAME"} on each line)";
 constexpr const char* kHowToSeeSessions =

@@ -425,7 +425,10 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
     if (Status s = audit.start(); !s.ok()) return report_error(s.message(), 1);
     options->replica.audit = &audit;
   }
-  NextStart next_start(arguments, key_sources, metrics->table());
+  NextStart next_start(arguments, key_sources, metrics->table(), [&] {
+    const Result<CommandLine> next = read_command_line(arguments);
+    return next ? check_changes(line.config, next->config) : next.status();
+  });
   options->replica.node.start_problem = [&next_start] { return next_start.problem(); };
   Reloader reloader(line.config, log, &key_sources);
   return serve(line, std::move(*options), tls,
@@ -456,8 +459,12 @@ int run(const CommandLine& line, const std::vector<std::string>& arguments) {
   active_log = &log;
   flush_log_on_crash();
   if (!config.core_dumps) forbid_core_dumps();
-  if (line.action == Action::kRun) warn_if_root();
-  if (line.action == Action::kRun) make_private(config.data_dir);
+  if (line.action == Action::kRun) {
+    warn_if_root();
+    make_private(config.data_dir);
+    KVS_LOG(kInfo, "server", "the memory budget is {} MiB",
+            config.limits.memory_budget_bytes() >> 20);
+  }
   Metrics metrics(config.compatibility == "etcd");
   tls::Service tls(config.tls, config.cluster_name, config.node_id, metrics.table());
   Services services(KVS_VERSION, &metrics,

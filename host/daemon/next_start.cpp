@@ -27,9 +27,10 @@ std::vector<std::string> check_command(std::vector<std::string> arguments) {
 }  // namespace
 
 NextStart::NextStart(std::vector<std::string> arguments, const KeySources& keys,
-                     const kvs_metrics* metrics)
+                     const kvs_metrics* metrics, std::function<Status()> check_changes)
     : words_(check_command(std::move(arguments))),
       variables_(keys.erased_variables()),
+      check_changes_(std::move(check_changes)),
       fails_(metrics, KVS_METRIC_GAUGE, "kvstore_next_start_fails",
              "1 if the node could not start again with its current files.", "") {
   problem_.store(std::make_shared<const std::string>());
@@ -44,12 +45,19 @@ std::string NextStart::find_problem(const std::stop_token& stop) const {
   std::span<char> output = buffer;
   const Status status =
       ChildProgram{words_, kCheckTimeout, STDERR_FILENO, variables, stop}.run(&output);
-  if (status.ok()) return "";
+  if (status.ok()) {
+    const Status changes = check_changes_();
+    return changes.ok() ? "" : kStartWillFail + changes.message();
+  }
   // The error is the last line, after the warnings.  It begins with the name of the program.
   std::string error = status.message();
   std::istringstream lines({output.begin(), output.end()});
   for (std::string line; std::getline(lines, line);) {
     if (line.starts_with("kvstore-")) error = line.substr(line.find(' ') + 1);
+  }
+  // What came through a pipe cannot be read again, but the next start gets a new one.
+  for (const char* pipe : {"/dev/fd/", "/dev/stdin", "/proc/self/fd/"}) {
+    if (error.find(pipe) != std::string::npos) return "";
   }
   return error.starts_with(kStartWillFail) ? error : kStartWillFail + error;
 }

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <condition_variable>
+#include <functional>
 #include <mutex>
 #include <string>
 #include <thread>
@@ -19,7 +20,9 @@ namespace kvstore::host {
 class NextStart {
  public:
   // `arguments` are those of this process.  Checks periodically, on a thread of its own.
-  NextStart(std::vector<std::string> arguments, const KeySources& keys, const kvs_metrics* metrics);
+  // `check_changes` adds what only the running node can know.
+  NextStart(std::vector<std::string> arguments, const KeySources& keys, const kvs_metrics* metrics,
+            std::function<Status()> check_changes);
 
   // Returns when problem() is up to date.
   void check(const std::stop_token& stop = {});
@@ -32,6 +35,7 @@ class NextStart {
 
   const std::vector<std::string> words_;
   const std::vector<Secret> variables_;
+  const std::function<Status()> check_changes_;
   const plugin::Metric fails_;
   SharedValue<std::string> problem_;
   std::mutex mutex_;  // allows one check at a time

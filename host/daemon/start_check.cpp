@@ -47,6 +47,26 @@ Status check_is_local(const std::string& address) {
 
 }  // namespace
 
+Status check_changes(const Config& running, const Config& next) {
+  if (next.data_dir != running.data_dir && layout::lacks(next.data_dir, layout::kIdentity))
+    return invalid(
+        fmt::format("data_dir is now {}, but the data is in {}", next.data_dir, running.data_dir));
+  const auto addresses_of = [](const Config& config) {
+    std::vector<std::string> addresses{config.bind_address};
+    for (const ApiChoice& api : config.apis) addresses.push_back(api.listen);
+    std::erase_if(addresses,
+                  [](const std::string& one) { return one.starts_with(sdk::kUnixPrefix); });
+    return addresses;
+  };
+  const std::vector<std::string> own = addresses_of(running);
+  for (const std::string& address : addresses_of(next)) {
+    if (std::ranges::count(own, node::runtime::port_of(address), node::runtime::port_of) != 0)
+      continue;
+    if (Status s = node::runtime::ListenCheck().add(address); !s.ok()) return s;
+  }
+  return Status();
+}
+
 Status check_machine(const Config& config) {
   if (layout::lacks(config.data_dir, layout::kIdentity)) return Status();
   Status status = check_writable("log_file", config.log_file, /*makes_folders=*/false);

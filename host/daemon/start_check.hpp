@@ -18,6 +18,8 @@ Status check_data_dir(const node::runtime::ProcessOptions& options);
 // If the data directory is on this machine, checks that the node has its addresses here, and may
 // write its log and its audit file.
 Status check_machine(const Config& config);
+// Fails if `next` would start without the data of this running node, or on a port that is taken.
+Status check_changes(const Config& running, const Config& next);
 
 // Returns the steps of CHANGELOG.md that the backup jobs and mirrors of this directory's cluster
 // need, until its upgrade has ended.  They run elsewhere, so the node cannot check them.

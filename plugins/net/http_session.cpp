@@ -182,6 +182,8 @@ void HttpSession::send_piece(std::string_view piece) {
   } else {
     output_.append(piece);
   }
+  // Thousands of streams may get their pieces in one turn of the loop.
+  is_memory_short_ = is_memory_short_ || is_memory_short(*context_.service);
   on_change();
 }
 

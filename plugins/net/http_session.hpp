@@ -119,7 +119,7 @@ class HttpSession : public Session {
   uint64_t send_timeout_ms_;
   std::string output_;
   size_t in_flight_bytes_ = 0;    // that the connection has taken, and may not have sent
-  bool is_memory_short_ = false;  // at the last send(), so that is_full() changes only there
+  bool is_memory_short_ = false;  // only send() clears it, and then wakes the producer
   MemoryCharge output_charge_;
 };
 

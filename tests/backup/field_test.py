@@ -7,7 +7,7 @@ import signal
 import subprocess
 import time
 
-from agent import Agent, client, put, servers
+from agent import Agent, client, new_key, put, servers
 from faults_test import ScriptedAgent
 from harness import CLIENT, MIB, TIMEOUT, Cluster, equal, spawn, wait_for
 from harness.disks import with_small_disks
@@ -128,3 +128,13 @@ def test_a_base_does_not_use_up_a_rate_limit():
         node.restart()
         client("snapshot", "save", cluster.dir / "file", *servers(cluster))
         equal(node.http("PUT", "/api/v1/kv/a", "v")[0], 200)
+
+
+def test_a_changed_key_is_reported():
+    with Cluster() as cluster:
+        for name in "old", "new":
+            with Agent(cluster, cluster.dir / "to", "--key-file", new_key(cluster.dir / name)) as agent:
+                agent.wait_log("stored a base")
+                agent.wait_until("the marker", lambda: list(agent.destination.glob("*/*.owner")))
+                if name == "new":
+                    agent.wait_log("the key has changed")

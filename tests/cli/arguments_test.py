@@ -125,6 +125,7 @@ def test_contradictions_and_missing_values():
         for flags, message in {
                 "--data-dir --bootstrap": "--data-dir has no value",
                 "--bootstrap --bootstrap=false": "both on and off",
+                "--set limits.memory_bytes=512": "is the unit missing",
                 "--salvage file": "cannot be combined",
                 "--initial-members n=127.0.0.1:1,m=127.0.0.1:1": "the address of another member"}.items():
             done = check_config(cli, *flags.split())

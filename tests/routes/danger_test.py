@@ -3,6 +3,8 @@
 Method: causes the danger on a real node, reads what an operator would, and ends it again.
 """
 import json
+import socket
+import tempfile
 
 from backup.agent import Agent
 from harness import Cluster, equal, wait_for
@@ -55,13 +57,38 @@ def test_a_reload_says_what_it_changed():
         wait_for("the report", lambda: "applied log_level; changes that need a restart: raft.heartbeat_ms" in node.log())
 
 
+def test_a_pipe_is_no_danger():
+    cluster = Cluster()
+    node, command = cluster[0], cluster[0].command
+    node.command = lambda: ["bash", "-c", 'exec "$@" --config <(echo {})', "-", *command()]
+    with cluster:
+        node.reload()
+        equal(node.metric("kvstore_next_start_fails"), 0)
+
+
+def test_a_changed_folder_or_port():
+    with tempfile.TemporaryDirectory() as folder, socket.create_server(("127.0.0.1", 0)) as taken:
+        cluster = Cluster()
+        node, file = cluster[0], cluster.dir / "config.json"
+        good = {"data_dir": str(node.data_dir), "bind_address": node.raft_address}
+        file.write_text(json.dumps(good))
+        command = node.command()
+        node.command = lambda: [*command[:3], *command[7:], "--config", file]
+        with cluster:
+            for change, message in ({"data_dir": folder}, "but the data is in"), (
+                    {"bind_address": f"127.0.0.1:{taken.getsockname()[1]}"}, "in use"):
+                file.write_text(json.dumps(good | change))
+                node.reload()
+                wait_for(message, lambda message=message: message in health(node))
+
+
 def test_a_keyspace_without_a_backup():
     with Cluster() as cluster:
         node = cluster[0]
         create(node, "forgotten")
         with Agent(cluster, cluster.dir / "to", "--keyspace=default"):
             wait_for("the metric", lambda: node.metric('kvstore_cluster_keyspace_without_backup{name="forgotten"'))
-            assert "'forgotten' has no backup" in run_client(node, "cluster-status").stdout
+            assert "'forgotten' has no backup" in run_client(node, "cluster-status").stderr
 
 
 def test_the_status_shows_an_alarm():

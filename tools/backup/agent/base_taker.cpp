@@ -184,6 +184,11 @@ void BaseTaker::record_markers(const Catalog& catalog) {
   const std::string& keyspace = options.client.keyspace;
   if (!keyspace.empty() && keyspace != "default" && catalog.keyspace.empty())
     check(mark_keyspace(*session_.destination, catalog, keyspace), "keyspace");
+  if (!has_recorded_owner_ && has_key_changed(*session_.destination, catalog, options)) {
+    session_.monitor.log(
+        "warning: the key has changed. Keep the old one for the older files. The "
+        "moments from its last file to the next base cannot be restored");
+  }
   // The marker of an earlier agent may have other rules.
   if (!has_recorded_owner_ ||
       std::ranges::count(catalog.owners, options.name, &OwnerFile::owner) == 0)

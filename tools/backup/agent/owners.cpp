@@ -74,6 +74,13 @@ Result<std::vector<Owner>> read_owners(Destination& destination, const Catalog& 
   return owners;
 }
 
+bool has_key_changed(Destination& destination, const Catalog& catalog,
+                     const AgentOptions& options) {
+  if (std::ranges::count(catalog.owners, options.name, &OwnerFile::owner) == 0) return false;
+  const Result<Owner> own = read_owner(destination, catalog, OwnerFile{options.name});
+  return own && own->key_check && is_other_key(*own->key_check, options.key);
+}
+
 std::vector<StoredFile> files_to_prune(const Catalog& catalog, Retention own,
                                        const std::vector<Owner>& others) {
   for (const Owner& other : others) {

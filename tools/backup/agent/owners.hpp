@@ -34,4 +34,7 @@ std::vector<StoredFile> files_to_prune(const Catalog& catalog, Retention own,
 Result<std::vector<Owner>> read_other_owners(Destination& destination, const Catalog& catalog,
                                              const AgentOptions& options);
 
+// Returns true if the marker of this backup was written with another key.
+bool has_key_changed(Destination& destination, const Catalog& catalog, const AgentOptions& options);
+
 }  // namespace kvstore::backup
