@@ -3,7 +3,6 @@ import contextlib
 import json
 import os
 import socket
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -16,7 +15,7 @@ LARGE = bytes(900_000)
 
 @contextlib.contextmanager
 def cgroup(limit=LIMIT):
-    """Yields a wrapper for a command.  Skips the test if this process cannot make cgroups."""
+    """Yields a wrapper for a command.  It is empty if this process cannot make cgroups."""
     lines = [line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines()]
     own = {controllers: path for _, controllers, path in lines}
     top, file = ("/memory" + own["memory"], "memory.limit_in_bytes") if "memory" in own else (own[""], "memory.max")
@@ -26,16 +25,23 @@ def cgroup(limit=LIMIT):
             folder.mkdir()
             cleanup.callback(wait_for, "the cgroup to be empty", lambda: folder.rmdir() is None)
             (folder / file).write_text(str(limit))
+            wrapper = ["sh", "-ec", f'echo $$ > {folder}/cgroup.procs; exec "$@"', "-"]
         except OSError:
-            print("skipped: cannot make a memory cgroup")
-            sys.exit(77)
-        yield ["sh", "-ec", f'echo $$ > {folder}/cgroup.procs; exec "$@"', "-"]
+            wrapper = []
+        yield wrapper
 
 
 def confine(node, wrapper):
     command = node.command
     node.command = lambda: [*wrapper, *command()]
-    node.settings["checked"] = False
+    node.settings |= {"checked": False} | ({} if wrapper else {"limits.memory_bytes": LIMIT})
+
+
+def check_peak(node):
+    """Without a cgroup, nothing else would notice."""
+    peak = node.rss("VmHWM") - node.rss("RssFile")
+    print(f"peak: {peak // MIB} MiB")
+    assert peak < LIMIT
 
 
 @contextlib.contextmanager

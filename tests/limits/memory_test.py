@@ -11,7 +11,7 @@ import sys
 
 from harness import MIB, SANITIZED, Cluster, equal, wait_for
 from harness.keyspaces import create, nodes_of
-from memory import LARGE, cgroup, confine, insist, load_small_keys, stalled
+from memory import LARGE, cgroup, check_peak, confine, insist, load_small_keys, stalled
 
 
 @contextlib.contextmanager
@@ -26,11 +26,11 @@ def small_node(size=1):
         confine(cluster[-1], wrapper)
         with cluster:
             yield cluster
-            print(f"peak: {cluster[-1].rss('VmHWM') // MIB} MiB")
+            check_peak(cluster[-1])
 
 
 def kill_and_restart(node):
-    print(f"peak before the kill: {node.rss('VmHWM') // MIB} MiB")
+    check_peak(node)
     node.kill()
     node.restart()
 

@@ -5,6 +5,7 @@
 #include <doctest/doctest.h>
 
 #include "restore/keys.hpp"
+#include "restore/wrong_clock.hpp"
 #include "unit/kv/kv_testing.hpp"
 #include "wire/handshake.hpp"
 
@@ -93,6 +94,21 @@ struct Backup {
 backup::Change change(uint64_t revision, uint64_t time_ms, Bytes key, Bytes value) {
   const uint64_t exists = value.empty() ? 0 : 1;
   return {{revision, {time_ms}, key, exists, exists * revision, 0, 0, value}};
+}
+
+TEST_CASE("a-moment-is-found-across-a-wrong-clock") {
+  constexpr uint64_t kDay = 86'400'000, kStart = 10 * kDay;
+  const auto find = [](uint64_t moment_ms, std::initializer_list<uint64_t> times) {
+    MomentFinder finder(kStart + moment_ms, kStart, kStart + 100'000);
+    uint64_t revision = 0;
+    for (const uint64_t time_ms : times) finder.add(++revision, kStart + time_ms);
+    return finder.finish();
+  };
+  CHECK(find(15'000, {10'000, 20'000, 30'000}).value() == 0);
+  CHECK(find(25'000, {10'000, kDay, 20'000, 30'000}).value() == 3);
+  // The second revision may be before or after the moment.
+  CHECK(find(15'000, {10'000, kDay, 20'000}).status().code() == Code::kConflict);
+  CHECK(find(15'000, {10'000, kDay}).status().code() == Code::kConflict);
 }
 
 TEST_CASE("restore: a time ends before the first later revision, and splits none") {

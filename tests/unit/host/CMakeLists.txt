@@ -23,7 +23,7 @@ set_target_properties(host_test_plugin_unresolved PROPERTIES PREFIX "" OUTPUT_NA
 
 kvs_test(host_test LABEL unit
   SOURCES config_test.cpp config_files_test.cpp command_line_test.cpp loader_test.cpp services_test.cpp
-          metrics_test.cpp log_test.cpp plugin_options_test.cpp
+          metrics_test.cpp log_test.cpp memory_budget_test.cpp plugin_options_test.cpp
   LINK kvstore_host nlohmann_json::nlohmann_json)
 target_compile_definitions(host_test PRIVATE KVS_TEST_PLUGIN_DIR="${bad_plugin_dir}"
   KVS_CONFIG_DIR="${CMAKE_SOURCE_DIR}/config")
