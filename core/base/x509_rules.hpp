@@ -20,9 +20,9 @@ inline bool allows(X509* certificate, uint32_t usage) {
 
 // A wildcard is the whole first label.  OpenSSL also demands two more, which "*.etcd" lacks.
 inline bool matches_host(std::string_view pattern, std::string_view host) {
-  for (std::string_view* name : {&pattern, &host}) {
-    if (name->ends_with('.')) name->remove_suffix(1);
-  }
+  if (!host.empty() && sdk::equal_ignoring_case(pattern, host)) return true;
+  // The pattern keeps its final dot, which would otherwise evade the constraints of a CA.
+  if (host.ends_with('.')) host.remove_suffix(1);
   const size_t dot = host.find('.');
   if (host.empty() || dot == 0) return false;
   return sdk::equal_ignoring_case(pattern, host) ||

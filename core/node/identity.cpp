@@ -24,6 +24,7 @@ wire::Handshake make_handshake(const Identity& self, const Membership& membershi
   handshake.keeps_history = self.keeps_history;
   handshake.backup = self.backup;
   handshake.zone = self.zone;
+  handshake.moved_at_index = self.is_on_probation ? self.moved_at_index : 0;
   handshake.former_node = self.former_id.value;
   const std::vector<wire::ClusterId>& recoveries = membership.recoveries();
   if (!recoveries.empty() && recoveries.back() == self.cluster) handshake.recoveries = recoveries;

@@ -35,6 +35,7 @@ struct Identity {
   bool allows_plaintext = false;  // without encryption, it may still join nodes that have it
   // It has a new address, and talks to no member until it knows that it is not a copy.
   bool is_on_probation = false;
+  uint64_t moved_at_index = 0;  // the end of its log at that time
   // If this node is a copy, the addresses of the members of the original cluster.
   std::vector<std::string> original_addresses{};
 

@@ -96,7 +96,8 @@ struct Server::Impl {
                    .save_identity = std::bind_front(&Impl::save_identity, this),
                    .fatal = [this](const Status& why) { fatal(why, /*is_in_default=*/true); },
                    .on_topology = std::bind_front(&ReplicaRegistry::on_topology, &registry),
-                   .on_controller = std::bind_front(&Impl::on_controller, this)}};
+                   .on_controller = std::bind_front(&Impl::on_controller, this),
+                   .on_holdings = std::bind_front(&TransportHost::set_holdings, &host)}};
   ReplicaRegistry registry{options, &services, &replica, &host};
   ReplicaHost hosted{&registry,
                      &services,

@@ -24,13 +24,14 @@ constexpr uint64_t kZone = 7;
 constexpr uint64_t kFormerNode = 8;
 constexpr uint64_t kRecovery = 9;  // may be repeated
 constexpr uint64_t kKeepsHistory = 10;
+constexpr uint64_t kMovedAtIndex = 11;
 
 Status corrupt_handshake(const char* what) {
   return Status(Code::kCorrupt, fmt::format("handshake: {}", what));
 }
 
 std::string encode_extension(const Handshake& handshake) {
-  std::string out, bootstrap, backup, zone, former, hashes;
+  std::string out, bootstrap, backup, zone, former, moved, hashes;
   Encoder e(&out);
   if (handshake.empty || handshake.initial_members != 0) {
     Encoder content(&bootstrap);
@@ -66,6 +67,11 @@ std::string encode_extension(const Handshake& handshake) {
     e.varint(kFormerNode);
     e.bytes(former);
   }
+  if (handshake.moved_at_index != 0) {
+    Encoder(&moved).u64(handshake.moved_at_index);
+    e.varint(kMovedAtIndex);
+    e.bytes(moved);
+  }
   for (const ClusterId& id : handshake.recoveries) {
     e.varint(kRecovery);
     e.bytes(std::string(id.begin(), id.end()));
@@ -97,6 +103,8 @@ void take_extension(Bytes extension, Handshake* handshake) {
     }
     if (tag == kFormerNode && content.remaining() >= sizeof(uint64_t))
       handshake->former_node = content.u64();
+    if (tag == kMovedAtIndex && content.remaining() >= sizeof(uint64_t))
+      handshake->moved_at_index = content.u64();
     if (tag == kRecovery && content.remaining() >= sizeof(ClusterId)) {
       for (uint8_t& byte : handshake->recoveries.emplace_back()) byte = content.u8();
     }

@@ -70,6 +70,7 @@ struct Handshake {
   std::vector<ClusterId> recoveries;
   // The sender leaves the compaction of the history to clients.  Older versions omit it.
   bool keeps_history = false;
+  uint64_t moved_at_index = 0;  // the end of its log while it checks that it is not a copy; else 0
   bool operator==(const Handshake&) const = default;
 };
 

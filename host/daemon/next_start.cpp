@@ -1,9 +1,12 @@
 #include "host/daemon/next_start.hpp"
 
 #include <array>
+#include <bit>
 #include <chrono>
 #include <filesystem>
 #include <sstream>
+
+#include <sys/auxv.h>
 
 #include "base/log.hpp"
 #include "host/child_program.hpp"
@@ -18,8 +21,10 @@ constexpr std::chrono::seconds kInterval{300}, kRetryInterval{10};
 constexpr std::chrono::seconds kCheckTimeout{35};
 
 std::vector<std::string> check_command(std::vector<std::string> arguments) {
+  // The path as it was given to exec, because an upgrade may replace a link in it.
   std::error_code ignored;
-  arguments.front() = std::filesystem::read_symlink("/proc/self/exe", ignored);
+  arguments.front() =
+      std::filesystem::absolute(std::bit_cast<const char*>(::getauxval(AT_EXECFN)), ignored);
   arguments.insert(arguments.begin() + 1, "--check-config");
   return arguments;
 }

@@ -209,7 +209,7 @@ void HttpSession::send(std::string* output, TransferTimeout* timeout) {
     *timeout = TransferTimeout(send_timeout_ms_, limits_.min_bytes_per_second);
   }
   // The connection calls again only after it has sent everything.
-  if (was_full) context_.wake();
+  if (was_full || is_full()) context_.wake();
   if (was_full && !is_full() && phase_ == Phase::kStream) on_progress();
 }
 

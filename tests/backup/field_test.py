@@ -58,6 +58,26 @@ def test_a_clock_that_was_a_day_ahead():
         equal(exported(agent.destination, "--until", until), ["a", "b", "c"])
 
 
+def test_a_clock_that_fell_behind_is_not_taken_for_one_that_returned():
+    cluster, hour_ns = Cluster(), DAY_NS // 24
+    faults, node, destination = with_io_faults(cluster[0]), cluster[0], cluster.dir / "to"
+    faults.wall_offset_ns = -2 * hour_ns
+    with cluster:
+        with Agent(cluster, destination) as agent:
+            agent.wait_saved()
+            agent.wait_saved(put(node, "a", "v"))
+        faults.wall_offset_ns = 0
+        put(node, "later", "v")
+        faults.wall_offset_ns = -3 * hour_ns // 2
+        with Agent(cluster, destination) as agent:
+            agent.wait_log("stored a base")
+            agent.wait_saved(put(node, "slow", "v"))
+            faults.wall_offset_ns = 0
+            agent.wait_saved(put(node, "d", "v"))
+        until = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() - 3600))
+        assert "a clock was wrong" in client("backup", "export", "--from", destination, "--until", until, code=5)
+
+
 def test_a_bucket_with_object_lock_and_versions():
     with Cluster() as cluster, Store(cluster.dir / "bucket") as store:
         store.has_object_lock = True

@@ -4,9 +4,10 @@ Method: both programs get each variant for themselves, and etcdctl for the clien
 """
 import contextlib
 import itertools
+import socket
 import subprocess
 
-from harness import TIMEOUT, equal, free_port, spawn, wait_for
+from harness import CLIENT, TIMEOUT, Program, equal, free_port, spawn, wait_for
 from harness.pki import Pki
 from replacement import PROGRAM
 
@@ -88,6 +89,19 @@ def works(program, files, pair, trusted):
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True))
         cleanup.callback(client.kill)
         return next((line == "OK\n" for line in client.stdout if line == "OK\n" or "TRANSIENT_FAILURE" in line), False)
+
+
+def test_a_final_dot_does_not_evade_a_constraint():
+    files = Files()
+    ca = files.issue("ca", 1, [*CA, "nameConstraints=excluded;DNS:localhost"])
+    certificate, key = files.issue("leaf", 0, ["subjectAltName=DNS:localhost."], ca)
+    port = free_port()
+    with Program(["openssl", "s_server", "-accept", f"127.0.0.1:{port}", "-cert", certificate, "-key", key, "-www"]):
+        wait_for("the server", lambda: socket.create_connection(("127.0.0.1", port)).close() is None)
+        (files.dir / "ca.crt").write_text(ca[0].read_text())
+        done = subprocess.run([CLIENT, f"--server=https://localhost:{port}", "--tls", files.dir, "health"],
+                              capture_output=True, text=True)
+        assert "not valid for 'localhost'" in done.stderr, done
 
 
 def test_matrix():

@@ -3,11 +3,13 @@
 Method: a node at its defaults in a cgroup of 256 MiB, where the kernel kills it if it needs more.
 """
 import contextlib
+import itertools
 import json
 import os
 import resource
 import socket
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 from harness import MIB, SANITIZED, Cluster, equal, wait_for
 from harness.keyspaces import create, nodes_of
@@ -43,6 +45,25 @@ def test_stalled_watchers():
                 for number in range(6):
                     insist(node, "PUT", f"/kv/a{number}", LARGE)
                 kill_and_restart(node)
+
+
+def test_prompt_watchers_get_everything_beside_stalled_ones():
+    def follow(connection):
+        with contextlib.closing(connection):
+            keys = (json.loads(line).get("key") for line in connection.getresponse())
+            return list(itertools.takewhile("a/end".__ne__, filter(None, keys)))
+
+    with small_node() as [node], ThreadPoolExecutor(8) as pool:
+        connections = [node.connect(node.http_port) for _ in range(8)]
+        for connection in connections:
+            connection.request("GET", "/api/v1/watch?prefix=a/&from_revision=1", headers={"Accept": "application/x-ndjson"})
+        results, keys = pool.map(follow, connections), [f"a/{number}" for number in range(300)]
+        for first in range(0, len(keys), 50):
+            with stalled(node, 400, "/watch?prefix=a/", "application/x-ndjson"):
+                for key in keys[first:first + 50]:
+                    insist(node, "PUT", "/kv/" + key, LARGE[:50_000])
+        insist(node, "PUT", "/kv/a/end", "v")
+        equal(list(results), [keys] * 8)
 
 
 def test_stalled_readers():

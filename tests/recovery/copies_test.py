@@ -3,10 +3,12 @@
 Method: copies the data directories of running nodes, and starts them on other ports.
 """
 import shutil
+import time
 
 from harness import Cluster, Node, _cleanup, equal, free_port, wait_for
 from harness.api import ok, request
 from harness.keyspaces import create
+from harness.relay import Relay
 
 
 def list_members(nodes):
@@ -68,6 +70,50 @@ def test_a_lone_clone_never_replaces_its_original():
             assert request(copy, "PUT", "/kv/clone?timeout=3s", "v")[0] >= 500
             cluster[0].restart()
             equal(keys(cluster[0]), ["a"])
+
+
+def test_an_old_clone_harms_nothing_while_its_original_is_stopped():
+    with Cluster(3, settings={"state_sync.interval_ms": 100}) as cluster:
+        ok(cluster[0], "PUT", "/kv/a", "v")
+        cleanup, [copy, *_] = clone(cluster)
+        with cleanup:
+            files = [node.data_dir / "acknowledged.json" for node in cluster.nodes[1:]]
+            for _ in range(5):
+                before = [file.exists() and file.read_text() for file in files]
+                wait_for("the members to record a write", lambda before=before: ok(cluster[0], "PUT", "/kv/a", "v") and all(
+                    file.exists() and file.read_text() != text for file, text in zip(files, before)))
+            cluster[0].stop()
+            copy.start()
+            assert request(copy, "PUT", "/kv/clone?timeout=3s", "v")[0] >= 500
+            cluster[0].restart()
+            equal(keys(cluster[0]), ["a"])
+
+
+def test_a_move_after_a_power_cut():
+    def hold(pieces):
+        for piece in pieces:
+            while is_silent:
+                time.sleep(0.05)
+            yield piece
+        while is_silent:
+            time.sleep(0.05)
+
+    cluster, is_silent = Cluster(3), False
+    node = cluster[2]
+    with Relay(int(node.raft_address.split(":")[1]), lambda link: link.forward(hold, hold)) as relay:
+        node.settings["advertise_address"] = relay.address
+        for one in cluster.nodes:
+            one.flags = [flag.replace(node.raft_address, relay.address) for flag in one.flags]
+        with cluster:
+            identity, is_silent = node.status()["cluster_id"], True
+            node.kill()
+            del node.settings["advertise_address"]
+            node.raft_address = f"127.0.0.1:{free_port()}"
+            node.start()
+            wait_for("the refusal", lambda: "is already running" in node.log())
+            is_silent = False
+            node.wait_ready()
+            equal(node.status()["cluster_id"], identity)
 
 
 def test_members_can_move():

@@ -132,14 +132,19 @@ void cut_at_time(Chain* chain, uint64_t time_ms) {
   chain->changes.resize(count);
 }
 
-// A base has the time of one node, whose clock may be behind those of the files around it.
+// A base has the time of one node, whose clock may be behind those of the files that lead to it.
 bool is_later_than_it_says(const std::vector<ChangeFile>& changes, const BaseFile& base,
                            uint64_t time_ms) {
   const auto next = std::ranges::find_if(
       changes, [&](const ChangeFile& file) { return file.extends(base.revision); });
-  return next != changes.begin() && next != changes.end() &&
-         precedes(time_ms, std::prev(next)->time_ms) &&
-         !precedes(next->time_ms, std::prev(next)->time_ms);
+  uint64_t first =
+      next != changes.end() ? std::min(next->first, base.revision + 1) : base.revision + 1;
+  for (auto file = std::reverse_iterator(next); file != changes.rend() && file->last + 1 >= first;
+       ++file) {
+    if (precedes(time_ms, file->time_ms)) return true;
+    first = file->first;
+  }
+  return false;
 }
 
 }  // namespace

@@ -16,12 +16,17 @@ void MomentFinder::add(uint64_t revision, uint64_t time_ms) {
   if (is_contradicted_) return;
   if (late_revision_ == 0 && time_ms > moment_ms_) {
     late_revision_ = revision;
-    late_ms_ = time_ms;
+    late_ms_ = latest_ms_ = time_ms;
   }
   if (late_revision_ != 0) {
     // A time that also precedes earlier revisions comes from a clock that is behind.
+    latest_ms_ = std::max(latest_ms_, time_ms);
     if (!backup::precedes(time_ms, late_ms_) || backup::precedes(time_ms, before_ms_)) return;
-    is_contradicted_ = time_ms > moment_ms_ || late_ms_ < before_ms_ + kJumpMsMin;
+    // Otherwise nothing was recorded for a while, and it may be this clock that is behind.
+    const bool was_ahead = late_ms_ > now_ms_ + kJumpMsMin ||
+                           (late_ms_ >= before_ms_ + kJumpMsMin &&
+                            time_ms < before_ms_ + (latest_ms_ - late_ms_) + kJumpMsMin);
+    is_contradicted_ = time_ms > moment_ms_ || !was_ahead;
     if (is_contradicted_) return;
     early_revision_ = revision;
     late_revision_ = 0;

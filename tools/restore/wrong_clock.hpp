@@ -30,6 +30,7 @@ class MomentFinder {
   uint64_t early_revision_ = 0;
   // The first revision after early_revision_ that seems to follow the moment; 0: none.
   uint64_t late_revision_ = 0, late_ms_ = 0;
+  uint64_t latest_ms_ = 0;  // from that revision on
   bool is_contradicted_ = false;
 };
 

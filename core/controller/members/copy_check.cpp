@@ -25,6 +25,7 @@ CopyCheck::CopyCheck(Node* node, const ClusterOptions& options) : node_(*node) {
   // The node decodes its membership only later, and then dials the members at once.
   const Result<Membership> recorded = Membership::decode(ctx_.raft().configuration());
   ctx_.mutable_identity().is_on_probation = recorded && former_place(*recorded) != nullptr;
+  ctx_.mutable_identity().moved_at_index = ctx_.raft().log().last().index.value;
 }
 
 const MemberInfo* CopyCheck::former_place(const Membership& membership) const {
@@ -54,6 +55,13 @@ uint64_t CopyCheck::probation_ms() const {
   const bool has_stayed = std::ranges::any_of(
       ctx_.membership().members(),
       [&](const MemberInfo& member) { return responds(provisional_id(member.address)); });
+  // After a power cut, the others take a while to notice that the old connection is dead.
+  const bool is_still_connected =
+      std::ranges::any_of(ctx_.membership().members(), [&](const MemberInfo& member) {
+        const Dialed* there = group_.peers.dialed(provisional_id(member.address));
+        return there != nullptr && is_duplicate(there->refused);
+      });
+  if (is_still_connected && !has_stayed) return UINT64_MAX;
   const bool is_awaited = std::ranges::any_of(listed_, [&](const auto& one) {
     return ctx_.membership().find_address(one.second) == nullptr && !responds(one.first);
   });
@@ -75,8 +83,10 @@ void CopyCheck::tick(uint64_t now_ms) {
 void CopyCheck::on_rejected(const Status& why, raft::NodeId dialed) {
   const MemberInfo* own = former_place(ctx_.membership());
   if (own == nullptr) return;
-  if (why.code() == Code::kEnd && dialed == provisional_id(own->address)) has_moved_ = false;
-  if (proves_copy(why) || (comes_from_copy(why) && listed_.contains(dialed)))
+  const bool is_former_place = dialed == provisional_id(own->address);
+  if (is_former_place && why.code() == Code::kEnd) has_moved_ = false;
+  if ((is_former_place && is_duplicate(why)) || is_outdated_copy(why) ||
+      (comes_from_copy(why) && listed_.contains(dialed)))
     leave_original(why.message());
 }
 

@@ -13,6 +13,7 @@ namespace {
 // Part of the protocol: all releases send it.
 constexpr const char* kWasRemoved = "was removed from the cluster";
 constexpr const char* kIsCopy = "has a copy of its data directory";
+constexpr const char* kIsOutdated = "has an old copy of the data directory of";
 constexpr const char* kAreCopies = "belongs to a copy of the cluster";
 
 uint64_t hash_of(const std::string& text) {
@@ -27,8 +28,21 @@ Status duplicate_node(const std::string& name, const std::string& running,
           fmt::format("{} is already running at {}, and {} {}", name, running, copy, kIsCopy)};
 }
 
-bool proves_copy(const Status& why) {
+Status check_outdated_copy(const std::vector<raft::Holding>& holdings,
+                           const wire::Handshake& remote) {
+  const auto held = std::ranges::find(holdings, raft::NodeId{remote.node}, &raft::Holding::id);
+  if (remote.moved_at_index == 0 || held == holdings.end() ||
+      held->index.value <= remote.moved_at_index)
+    return Status();
+  return {Code::kConflict, fmt::format("{} {} {}", remote.raft_address, kIsOutdated, remote.name)};
+}
+
+bool is_duplicate(const Status& why) {
   return why.message().find(kIsCopy) != std::string::npos;
+}
+
+bool is_outdated_copy(const Status& why) {
+  return why.message().find(kIsOutdated) != std::string::npos;
 }
 
 bool comes_from_copy(const Status& why) {

@@ -26,8 +26,12 @@ bool is_removal(const Status& why);
 
 // Returns the refusal for a node at the address `copy`, whose id is in use at `running`.
 Status duplicate_node(const std::string& name, const std::string& running, const std::string& copy);
-// Return true if a peer's rejection says that this node, or the peer itself, is a copy.
-bool proves_copy(const Status& why);
+// CONFLICT if `remote` has moved, and lacks entries that its id has acknowledged.
+Status check_outdated_copy(const std::vector<raft::Holding>& holdings,
+                           const wire::Handshake& remote);
+// Return true if a peer's rejection is one of these two, or says that the peer itself is a copy.
+bool is_duplicate(const Status& why);
+bool is_outdated_copy(const Status& why);
 bool comes_from_copy(const Status& why);
 // Returns the id under which the copies of a cluster's nodes run.
 wire::ClusterId copied_cluster_id(wire::ClusterId cluster);

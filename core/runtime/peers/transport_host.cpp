@@ -15,6 +15,11 @@ void TransportHost::set_policy(const MembershipPolicy& policy) {
   policy_ = policy;
 }
 
+void TransportHost::set_holdings(const std::vector<raft::Holding>& holdings) {
+  std::lock_guard lock(mutex_);
+  holdings_ = holdings;
+}
+
 void TransportHost::set_identity(const Identity& identity, const Membership& membership) {
   {
     std::lock_guard lock(mutex_);
@@ -152,12 +157,14 @@ Result<kvs_node_id> TransportHost::on_handshake(const kvs_handshake& handshake) 
   Identity identity;
   Membership membership;
   MembershipPolicy policy;
+  std::vector<raft::Holding> holdings;
   Controller* controller = nullptr;
   {
     std::lock_guard lock(mutex_);
     identity = identity_;
     membership = membership_;
     policy = policy_;
+    holdings = holdings_;
     controller = controller_;
   }
   // This comes first, because even a rejected handshake can affect the node: see claims_us().
@@ -178,6 +185,7 @@ Result<kvs_node_id> TransportHost::on_handshake(const kvs_handshake& handshake) 
   if (controller != nullptr && remote->empty && membership.find_name(remote->name) != nullptr)
     post([handshake_copy = *remote](Controller& to) { to.on_empty_node(handshake_copy); });
   if (status.ok() && handshake.incoming != 0) status = check_probation(identity);
+  if (status.ok()) status = check_outdated_copy(holdings, *remote);
   if (status.ok() && handshake.incoming != 0) status = check_duplicate_node(*remote);
   if (!status.ok()) return status;
   if (handshake.incoming == 0) sessions_.set_address(handshake.dialed, remote->raft_address);

@@ -42,6 +42,7 @@ class TransportHost : public TransportPort, public plugin::TransportEvents {
         policy_(std::move(policy)) {}
 
   void set_policy(const MembershipPolicy& policy);
+  void set_holdings(const std::vector<raft::Holding>& holdings);
   // Sets this node's identity. Incoming connections are rejected with BUSY until open_for_peers().
   void set_identity(const Identity& identity, const Membership& membership);
   // Delivers events to `controller` and its Node on the raft thread, and incoming snapshots to
@@ -77,6 +78,7 @@ class TransportHost : public TransportPort, public plugin::TransportEvents {
 
   mutable std::mutex mutex_;
   MembershipPolicy policy_;
+  std::vector<raft::Holding> holdings_;
   Identity identity_;
   Membership membership_;
   Controller* controller_ = nullptr;

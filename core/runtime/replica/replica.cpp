@@ -262,6 +262,7 @@ void Replica::search_backups_if_due() {
 }
 
 void Replica::save_holdings(std::vector<raft::Holding> holdings) {
+  if (wiring_.on_holdings) wiring_.on_holdings(holdings);
   holdings_writer_->replace([this, holdings = std::move(holdings)] {
     const Status written = write_holdings(options_.data_dir, holdings);
     if (written.code() == Code::kIo)

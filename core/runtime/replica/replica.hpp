@@ -37,9 +37,10 @@ class Replica final : private ObserverPort {
     std::function<void(const NodeView&)> on_view;
     std::function<Status(const Identity&)> save_identity;
     FatalFn fatal;
-    // These two are called only in `default`.  The second precedes the first round.
+    // These three are called only in `default`.  The second precedes the first round.
     TopologyPublisher::Observer on_topology = nullptr;
     std::function<void(Controller*)> on_controller = nullptr;
+    std::function<void(const std::vector<raft::Holding>&)> on_holdings = nullptr;
     std::function<void(const Node&)> after_round = [](const Node&) {};
     // Where one of these is null, the replica has its own thread.
     RaftLoop* loop = nullptr;
