@@ -50,7 +50,7 @@ mirror::Failure refusal_of(const Status& status) {
 }
 
 mirror::Failure save_deletions(const std::set<std::string>& keys, const std::string& path) {
-  tools::DurableOutput file(path, path + ".part");
+  tools::DurableOutput file(path);
   Status status = file.open();
   for (auto key = keys.begin(); key != keys.end() && status.ok(); ++key) {
     Json line;
@@ -178,7 +178,7 @@ mirror::Failure check_lost_writes_path(const std::string& path) {
     if (std::filesystem::exists(name, ignored))
       return mirror::refusal(name + " already exists: choose another --output");
   }
-  return refusal_of(tools::DurableOutput(path, path + ".part").open());
+  return refusal_of(tools::DurableOutput(path).open());
 }
 
 client::Result<LostWrites> save_lost_writes(mirror::Side& primary, const kv::MirrorSide& planned,

@@ -36,7 +36,7 @@ def default_of(schema: Schema) -> str:
     for name, value in schema.get("x-compatibility", {}).items():
         text += f"; `{json.dumps(value)}` with `--compatibility {name}`"
     if "x-memory-divisor" in schema:
-        text += f", at most 1/{schema['x-memory-divisor']} of the memory budget"
+        text += f"; at most 1/{schema['x-memory-divisor']} of the memory budget"
     return text
 
 

@@ -1,6 +1,6 @@
 """Goal: `backup list` and `backup prune` report and remove the right files.
 
-Method: the destination consists of empty files, because these commands read only names and markers.
+Method: the destination consists of files of one byte, because these commands read only names and markers.
 """
 import json
 import tempfile
@@ -20,7 +20,7 @@ NEW = ["000000000050-20260301T120000.000Z.snapshot",
 def create(root, *paths):
     for path in paths:
         (root / path).parent.mkdir(exist_ok=True)
-        (root / path).touch()
+        (root / path).write_text("x")
 
 
 def test_list():
@@ -28,7 +28,7 @@ def test_list():
         assert "has no backups" in client("backup", "list", "--from", folder, code=1)
         create(Path(folder), *(f"{CLUSTER}/{name}" for name in OLD + NEW), "notes.txt")
         equal(client("backup", "list", env={"KVSTORE_BACKUP": folder}), f"""\
-Cluster {CLUSTER}: 2 bases (0 bytes), 2 change files (0 bytes)
+Cluster {CLUSTER}: 2 bases (2 bytes), 2 change files (2 bytes)
 
 Every moment of these periods can be restored:
 FROM                      UNTIL                     REVISIONS
@@ -36,8 +36,8 @@ FROM                      UNTIL                     REVISIONS
 2026-03-01T12:00:00.000Z  2026-03-01T12:30:00.500Z  50..60
 
 BASE                      REVISION  SIZE     VERIFIED
-2026-03-01T06:00:00.000Z  10        0 bytes  no
-2026-03-01T12:00:00.000Z  50        0 bytes  up to revision 60
+2026-03-01T06:00:00.000Z  10        1 bytes  no
+2026-03-01T12:00:00.000Z  50        1 bytes  up to revision 60
 
 These files are not part of a backup, and are ignored:
 notes.txt
@@ -73,5 +73,5 @@ def test_prune():
         equal(client(*prune, "--cluster", OTHER), "OK removed 0 files (0 bytes)\n")
         equal(json.loads(client(*prune, "--dry-run", "--format", "json")),
               {"removed": False, "files": obsolete})
-        equal(client(*prune), "OK removed 2 files (0 bytes)\n")
+        equal(client(*prune), "OK removed 2 files (2 bytes)\n")
         equal(sorted(str(path.relative_to(root)) for path in root.glob("*/*")), sorted(kept))

@@ -17,6 +17,10 @@ def test_localhost_listens_on_ipv4():
     with members() as [node]:
         url = node.peer_url.replace("127.0.0.1", "localhost")
         node.flags |= {"listen-peer-urls": url, "initial-cluster": f"{node.name}={url}"}
+        hosts, command = node.data_dir.with_name("hosts"), node.command()
+        hosts.write_text("::1 localhost\n127.0.0.1 localhost\n")
+        node.command = lambda: ["unshare", "--map-root-user", "--mount", "sh", "-ec",
+                                f'mount --bind {hosts} /etc/hosts; exec "$@"', "-", *command]
         start(node)
         socket.create_connection(("127.0.0.1", int(url.rpartition(":")[2]))).close()
 

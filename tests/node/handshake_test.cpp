@@ -44,9 +44,22 @@ TEST_CASE_FIXTURE(Fixture, "impossible ids are invalid") {
   CHECK(validate_remote().code() == Code::kInvalid);
   remote.node = provisional_id("h2:1").value;
   CHECK(validate_remote().code() == Code::kInvalid);
+}
+
+TEST_CASE_FIXTURE(Fixture, "a node with this node's id is told that it is a copy") {
   remote.node = 11;
-  CHECK(validate_remote().code() == Code::kInvalid);
-  CHECK(validate_remote().message().find("copied") != std::string::npos);
+  CHECK(validate_remote().code() == Code::kConflict);
+  CHECK(is_duplicate(validate_remote()));
+}
+
+TEST_CASE_FIXTURE(Fixture, "a node that has moved must have what its id has acknowledged") {
+  const std::vector<raft::Holding> holdings{{{remote.node}, {10}}};
+  CHECK(check_outdated_copy(holdings, remote).ok());
+  remote.moved_at_index = 10;
+  CHECK(check_outdated_copy(holdings, remote).ok());
+  remote.moved_at_index = 9;
+  CHECK(is_outdated_copy(check_outdated_copy(holdings, remote)));
+  CHECK(wire::decode_handshake(wire::encode_handshake(remote).value())->moved_at_index == 9);
 }
 
 TEST_CASE_FIXTURE(Fixture, "reaching a node other than the dialled one is a conflict") {

@@ -53,7 +53,9 @@ DurableOutput::DurableOutput(std::string path, std::string temporary, uint64_t r
     : path_(std::move(path)), temporary_(std::move(temporary)), reserve_bytes_(reserve_bytes) {}
 
 DurableOutput::DurableOutput(const std::string& path)
-    : DurableOutput(path, path + "." + std::to_string(::getpid()) + ".part") {}
+    : DurableOutput(path, path + "." + std::to_string(::getpid()) + ".part") {
+  leaves_nothing_ = true;
+}
 
 DurableOutput::~DurableOutput() {
   if (has_name_) ::unlink(temporary_.c_str());
@@ -64,11 +66,13 @@ DurableOutput::~DurableOutput() {
 Status DurableOutput::open(mode_t mode) {
   // An existing file could be a link, or be open in another user's process.
   if (::unlink(temporary_.c_str()) != 0 && errno != ENOENT) return file_error(path_);
-  // A file without a name vanishes even after SIGKILL, but network file systems have none.
-  const std::filesystem::path folder = std::filesystem::path(temporary_).parent_path() / ".";
-  fd_ = Descriptor(::open(folder.c_str(), O_WRONLY | O_TMPFILE | O_CLOEXEC, mode));
-  if (::access(link_to(fd_).c_str(), F_OK) == 0) return Status();
-  remove_on_signal(temporary_.c_str());
+  if (leaves_nothing_) {
+    // A file without a name vanishes even after SIGKILL, but network file systems have none.
+    const std::filesystem::path folder = std::filesystem::path(temporary_).parent_path() / ".";
+    fd_ = Descriptor(::open(folder.c_str(), O_WRONLY | O_TMPFILE | O_CLOEXEC, mode));
+    if (::access(link_to(fd_).c_str(), F_OK) == 0) return Status();
+    remove_on_signal(temporary_.c_str());
+  }
   fd_ = Descriptor(::open(temporary_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode));
   has_name_ = fd_.get() >= 0;
   return has_name_ ? Status() : file_error(path_);

@@ -10,15 +10,15 @@
 
 namespace kvstore::tools {
 
-// Writes to a temporary file, which commit() syncs and renames into place.  It leaves nothing
-// behind if the object is destroyed before commit(), or if a signal ends the process.  Errors are
-// one line and name the file.
+// Writes to a temporary file, which commit() syncs and renames into place.  The file is deleted if
+// the object is destroyed before commit().  Errors are one line and name the file.
 class DurableOutput {
  public:
-  // `temporary` must be in the same directory as `path`.  It is overwritten if it exists.
+  // `temporary` must be in the same directory as `path`.  It is overwritten if it exists.  After
+  // a signal it remains, and shows that the work is unfinished.
   // Writes fail before they take the disk reserve of a node, which has `reserve_bytes`.
   DurableOutput(std::string path, std::string temporary, uint64_t reserve_bytes = 0);
-  // The temporary file is PATH.PID.part.
+  // Leaves nothing behind if a signal ends the process.
   explicit DurableOutput(const std::string& path);
   ~DurableOutput();
 
@@ -35,6 +35,7 @@ class DurableOutput {
  private:
   const std::string path_, temporary_;
   const uint64_t reserve_bytes_;
+  bool leaves_nothing_ = false;
   Descriptor fd_;
   bool has_name_ = false;  // the file is at temporary_
 };

@@ -94,7 +94,10 @@ TEST_CASE("the manual describes every key of the schema as it is, and no other")
     const bool has_unit = key.find("_ms") != key.npos || key.find("bytes") != key.npos;
     CHECK(schema["type"].is_array() == has_unit);
     CHECK(row.meaning == schema["description"].get<std::string>());
-    if (schema.contains("default")) {
+    if (schema.contains("x-memory-divisor")) {
+      CHECK(row.fallback == schema["default"].dump() + "`; at most 1/" +
+                                schema["x-memory-divisor"].dump() + " of the memory budget");
+    } else if (schema.contains("default")) {
       CHECK(Json::parse(row.fallback) == schema["default"]);
     } else {
       CHECK(row.fallback.empty());

@@ -235,8 +235,7 @@ TEST_CASE("refusals") {
   CHECK(refusal_of("GET /\tx HTTP/1.1\r\nHost: h\r\n\r\n") == 400);
   CHECK(refusal_of("GET / HTTP/1.1\r\nHost: h\r\nContent-Length : 5\r\n\r\n") == 400);
   CHECK(refusal_of("GET / HTTP/1.1\r\nHost: h\r\nX: a\rb\r\n\r\n") == 400);
-  CHECK(refusal_of("GET / HTTP/1.1\r\nHost: h\r\nIf-Match: \"1\"\r\nIf-match: \"2\"\r\n\r\n") ==
-        400);
+  CHECK(refusal_of("GET / HTTP/1.1\r\nHost: h\r\nOrigin: a\r\norigin: b\r\n\r\n") == 400);
   CHECK(refusal_of("GET / HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\nTransfer-Encoding: "
                    "chunked\r\n\r\n") == 400);
 }
