@@ -47,6 +47,18 @@ FailedChecks failed_checks(const client::ClusterStatus& status) {
   return failed;
 }
 
+// gRPC tells the health of only one node, which includes the alarms of the cluster.
+FailedChecks own_failed_checks(const client::ClusterStatus& status, client::Client& client) {
+  FailedChecks failed;
+  const auto health = client.health();
+  if (!health) return failed;
+  for (const client::HealthCheck& check : health->checks) {
+    if (!check.ok && check.message != status.problem)
+      failed[check.name + ": " + check.message].push_back(health->node_id);
+  }
+  return failed;
+}
+
 void print_members(const client::ClusterStatus& status, const FailedChecks& failed, Io& io) {
   const bool has_zones = std::ranges::any_of(
       status.members, [](const client::Member& member) { return !member.zone.empty(); });
@@ -124,7 +136,8 @@ std::vector<std::string> keyspace_problems(const client::ClusterStatus& status,
 }
 
 int run_cluster_status(const Options& options, client::Client& client, Io& io) {
-  const auto status = client.status(/*with_health=*/true);
+  const bool has_health = options.protocol == Protocol::kHttp;
+  const auto status = client.status(has_health);
   if (!status) return fail(options, io, status.error());
   Json document = sdk::parse_json<Json>(status->json);
   std::vector<std::string> problems;
@@ -146,7 +159,8 @@ int run_cluster_status(const Options& options, client::Client& client, Io& io) {
                         std::to_string(status->applied_index));
   line("revision ", std::to_string(status->revision));
   io.out << '\n';
-  print_members(*status, failed_checks(*status), io);
+  print_members(*status, has_health ? failed_checks(*status) : own_failed_checks(*status, client),
+                io);
   if (!status->problem.empty()) {
     if (std::ranges::count(status->members, status->problem, &client::Member::problem) == 0)
       io.err << escape(status->problem) << '\n';

@@ -201,7 +201,8 @@ void check_keyspace_flag(const CLI::App& app, const Options& options) {
   if (!is_typed(app, "--keyspace")) return;
   require(!options.all_keyspaces, "--keyspace cannot be used with --all-keyspaces");
   const std::string& named = options.keyspaces.keyspace.name;
-  require(named.empty() || named == options.keyspace || options.keyspace == "default",
+  require(!concerns_cluster(command_of(app)) || named.empty() || named == options.keyspace ||
+              options.keyspace == "default",
           "--keyspace " + options.keyspace + " contradicts the name '" + named + "'");
 }
 

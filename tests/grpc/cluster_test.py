@@ -170,7 +170,7 @@ def test_health_and_status_without_a_leader():
         equal(health.Check().status, states.NOT_SERVING)
         equal(node.maintenance.Status().errors, ["etcdserver: no leader"])
         equal(len(node.cluster.MemberList().members), 2)
-        node.etcdctl("snapshot", "save", cluster.dir / "backup")
+        assert "cannot confirm" in node.etcdctl("snapshot", "save", cluster.dir / "backup", ok=False)
         cluster[1].start()
         equal(changes.receive().status, states.SERVING)
 

@@ -42,7 +42,7 @@ def test_nested_transactions():
     sys.setrecursionlimit(10_000)
     with Cluster() as cluster:
         node = cluster[0]
-        for depth in 33, 51, DEPTH_MAX - 1, DEPTH_MAX + 1:
+        for depth in 33, 51, DEPTH_MAX, DEPTH_MAX + 1:
             is_allowed, key = depth <= DEPTH_MAX, b"%d" % depth
             # Python's protobuf has a limit of its own, so the messages stay bytes.
             message = field(2, field(2, pb.PutRequest(key=key).SerializeToString()))

@@ -1,5 +1,6 @@
 """Assertions, and waiting for a condition."""
 import contextlib
+import http.client
 import time
 
 import grpc
@@ -14,7 +15,7 @@ def wait_for(what, condition, timeout=TIMEOUT):
         try:
             if result := condition():
                 return result
-        except (OSError, grpc.RpcError) as error:
+        except (OSError, grpc.RpcError, http.client.IncompleteRead) as error:
             last_error = error
         time.sleep(0.05)
     raise AssertionError(f"timed out waiting for {what}") from last_error

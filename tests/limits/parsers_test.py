@@ -496,7 +496,7 @@ def test_grpc_and_peers():
                 lambda n: lambda: call("Put", bytes(n), compression=grpc.Compression.Gzip), exhausted),
             Row("gRPC, fields", 100_000, "fields", lambda n: lambda: call("Txn", b"\x12\0" * n), exhausted,
                 [100_001, MIB]),
-            Row("gRPC, depth", 128, "levels", lambda n: lambda: call("Txn", nested(n)), "unmarshalling"),
+            Row("gRPC, depth", 128, "levels", lambda n: lambda: call("Txn", nested(n)), "too many|too deeply"),
             Row("gRPC, header", 32 * KIB, "bytes",
                 lambda n: lambda: call("Range", b"\n\1k", metadata=[("a", "a" * n)]), exhausted + "|UNAVAILABLE"),
             *(row._replace(parser=f"gateway, {row.parser}", make=lambda n, row=row: gateway(row.make(n)))

@@ -109,6 +109,7 @@ def check_damage_is_dropped(pattern, engine=None):
             gone = node.log().count("the damage is gone")
             damage(node, folder + pattern, piece("a"))
             await_log(node, "the damage is gone", gone + 1)
+        wait_for("the health to follow the log", lambda: not problems(node))
         for _ in range(2):
             for keyspace in "default", "events":
                 check_readable(node, VALUES | SMALL | {"a": b"newer"}, keyspace)

@@ -97,3 +97,4 @@ def test_the_status_shows_an_alarm():
         ok(node, "PUT", "/kv/a", "v")
         node.maintenance.Alarm(action="ACTIVATE", alarm="NOSPACE", memberID=node.kv.Range(key=b"a").header.member_id)
         wait_for("the alarm", lambda: "alarm" in run_client(node, "cluster-status", code=None).stdout.lower())
+        assert "alarm" in run_client(node, "cluster-status", "--protocol=grpc", port=node.grpc_port).stdout.lower()

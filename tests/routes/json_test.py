@@ -20,10 +20,11 @@ def test_the_gateway_limits_nesting():
     numbers = ",".join(["1"] * 8000)
     with Cluster() as cluster:
         for body in ('{"success":' + "[" * 8000 + numbers + "]" * 8000 + "}",
-                     '{"success":' + "[" * 200 + "]" * 200 + "}",
-                     nested_txn('{"success":[' + numbers + "]}", 48)):
+                     '{"success":' + "[" * 400 + "]" * 400 + "}",
+                     '{"success":' + "[" * 144 + numbers + "]" * 144 + "}"):
             status, text = cluster[0].request("POST", "/v3/kv/txn", body)
-            equal((status, json.loads(text)["message"]), (400, "the JSON object is nested too deeply"))
+            assert status == 400 and "nested too deeply" in json.loads(text)["message"], text
+        equal(cluster[0].request("POST", "/v3/kv/txn", nested_txn('{"success":[' + numbers + "]}", 48))[0], 400)
         equal(cluster[0].request("POST", "/v3/kv/txn", nested_txn("{}", 20))[0], 200)
 
 

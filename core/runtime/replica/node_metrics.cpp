@@ -253,7 +253,7 @@ void NodeMetrics::update_keyspaces(const Node& node) {
     shown.emplace(kDefaultKeyspace, !node.raft().leader());
   show(shown, "kvstore_cluster_keyspace_unavailable", "1 if the keyspace has no leader.",
        &unavailable_);
-  shown.clear();
+  shown = {{std::string(kDefaultKeyspace), false}};
   for (const std::string& name : keyspaces_->without_backup()) shown[name] = true;
   show(shown, "kvstore_cluster_keyspace_without_backup",
        "Leader: 1 if no agent backs up the keyspace, while others have one.", &without_backup_);

@@ -170,7 +170,7 @@ def test_causes_in_requests():
             equal(node.http("POST", "/api/v1/" + path, body, {"Content-Type": "application/json"})[0], 200)
         for content, cause in [('\n{"key":"a","text":1}', "line 2, column 20: field 'text' has the wrong"),
                                ('{"key":"a","ttl":1}', "field 'ttl' is unknown;"),
-                               ('{"end":true}', "list --all --format json")]:
+                               ('{"end":true}', "kvstore-client export")]:
             sh.client("import", sh.file(content), SERVER=address, code=5, text=cause)
         dump = sh.file('{"header":{"revision":40},"kvs":[{"key":"YQ==","value":"MQ=="}]}')
         sh.client("import", dump, SERVER=address, text="discarded the history")
