@@ -5,10 +5,9 @@
 #include <cstdint>
 #include <string_view>
 
-#include <kvstore/sdk/text/ascii.hpp>
-
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
+#include <strings.h>
 
 namespace kvstore::x509 {
 
@@ -18,16 +17,21 @@ inline bool allows(X509* certificate, uint32_t usage) {
   return (X509_get_extended_key_usage(certificate) & (usage | XKU_ANYEKU)) != 0;
 }
 
+inline bool is_same_name(std::string_view a, std::string_view b) {
+  return a.size() == b.size() && a.find('\0') == std::string_view::npos &&
+         ::strncasecmp(a.data(), b.data(), a.size()) == 0;
+}
+
 // A wildcard is the whole first label.  OpenSSL also demands two more, which "*.etcd" lacks.
 inline bool matches_host(std::string_view pattern, std::string_view host) {
-  if (!host.empty() && sdk::equal_ignoring_case(pattern, host)) return true;
+  if (!host.empty() && is_same_name(pattern, host)) return true;
   // The pattern keeps its final dot, which would otherwise evade the constraints of a CA.
   if (host.ends_with('.')) host.remove_suffix(1);
   const size_t dot = host.find('.');
   if (host.empty() || dot == 0) return false;
-  return sdk::equal_ignoring_case(pattern, host) ||
+  return is_same_name(pattern, host) ||
          (pattern.starts_with("*.") && dot != std::string_view::npos &&
-          sdk::equal_ignoring_case(pattern.substr(1), host.substr(dot)));
+          is_same_name(pattern.substr(1), host.substr(dot)));
 }
 
 // Returns true if one of the certificate's DNS names matches.

@@ -1,8 +1,8 @@
 // The HTTP server's own parsing: heads, bodies, and a whole connection with its engine.
 #include <chrono>
+#include <map>
 #include <memory>
 #include <optional>
-#include <set>
 
 #include <kvstore/sdk/slice.hpp>
 #include <kvstore/sdk/text/ascii.hpp>
@@ -39,16 +39,21 @@ std::optional<size_t> find_end(Bytes bytes, size_t step) {
   }
 }
 
-// Poco must not have changed, dropped or added anything.
+// Poco must not have changed, dropped or added anything.  Several lines of a field mean a list.
 void check_preserved(const net::RequestHead& head, Bytes text) {
   KVS_ASSERT(text.starts_with(head.getMethod() + " " + head.getURI() + " " + head.getVersion()));
-  std::multiset<std::pair<Bytes, Bytes>> sent;
+  std::map<std::string, std::string> sent, parsed;
+  const auto add = [](auto* fields, Bytes name, Bytes value) {
+    std::string& list = (*fields)[Poco::toLower(std::string(name))];
+    list.append(list.empty() ? "" : ", ").append(value);
+  };
   for (size_t at = text.find('\n') + 1; text[at] != '\r'; at = text.find('\n', at) + 1) {
     const Bytes line = text.substr(at, text.find('\r', at) - at);
     if (line.find(':') > net::kFieldNameBytesMax) continue;
-    sent.emplace(line.substr(0, line.find(':')), sdk::trim(line.substr(line.find(':') + 1)));
+    add(&sent, line.substr(0, line.find(':')), sdk::trim(line.substr(line.find(':') + 1)));
   }
-  KVS_ASSERT(sent == decltype(sent)(head.begin(), head.end()));
+  for (const auto& [name, value] : head) add(&parsed, name, value);
+  KVS_ASSERT(sent == parsed);
 }
 
 // Returns the parsed head, or the error, as text.

@@ -82,6 +82,8 @@ const Rule kRules[] = {
     {"tools/mirror/", "", {"base", "seal", "kv", "wire"}, {"kvstore/client/", kText}, kNotForTools},
     {"tools/restore/", "", {"base", "seal", "kv", "wire"}, {"kvstore/client/"}, kNotForTools},
     {"tools/", "", {}, {"kvstore/client/", "kvstore/sdk/host_addresses.hpp", kText}, kNotForTools},
+    // It judges certificates by the same rules as the server.
+    {"client/lib/tls.cpp", "", {"base"}, {"kvstore/client/", kText}, {"boost/"}},
     {"client/",
      "client/cli/",
      {},

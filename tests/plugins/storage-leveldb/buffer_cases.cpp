@@ -125,12 +125,12 @@ void pinned_memory_is_limited(Context& c) {
   const std::string large(8u << 20, 'v');
   std::deque<ViewDriver> views;
   while (std::async(std::launch::async, open_view).get() == KVS_OK) {
-    KIT_REQUIRE(views.size() < 40, "views keep more than 320 MiB");
+    KIT_REQUIRE(views.size() < 6, "views keep more than 48 MiB");
     state.write({put("k", large), put("k", std::to_string(views.size()))}, true);
     views.emplace_back(api, state.driver.handle());  // the writer has no limit
   }
   expect_status("view_open", std::async(std::launch::async, open_view).get(), KVS_E_BUSY);
-  KIT_REQUIRE(views.size() > 30, "BUSY with only " + show(views.size()) + " views");
+  KIT_REQUIRE(views.size() > 3, "BUSY with only " + show(views.size()) + " views");
   KIT_REQUIRE(views.front().get("k") == "0", "the oldest view has changed");
   views.pop_front();
   expect_ok("view_open after a view was closed", std::async(std::launch::async, open_view).get());
