@@ -145,6 +145,10 @@ int run_cluster_status(const Options& options, client::Client& client, Io& io) {
     problems = keyspace_problems(*status, client);
     document["keyspace_problems"] = problems;
   }
+  const FailedChecks failed =
+      has_health ? failed_checks(*status) : own_failed_checks(*status, client);
+  for (Json& member : document["members"]) member.erase("health");
+  if (!failed.empty()) document["failed_checks"] = failed;
   if (options.format == Format::kJson) return print_result(options, io, document, "");
   const auto line = [&](const char* title, const std::string& text) {
     io.out << paint({title, Colour::kStrong}, io.colours) << escape(text) << '\n';
@@ -159,8 +163,7 @@ int run_cluster_status(const Options& options, client::Client& client, Io& io) {
                         std::to_string(status->applied_index));
   line("revision ", std::to_string(status->revision));
   io.out << '\n';
-  print_members(*status, has_health ? failed_checks(*status) : own_failed_checks(*status, client),
-                io);
+  print_members(*status, failed, io);
   if (!status->problem.empty()) {
     if (std::ranges::count(status->members, status->problem, &client::Member::problem) == 0)
       io.err << escape(status->problem) << '\n';
