@@ -110,8 +110,9 @@ Listener listen_on(const Address& address) {
   auto found = sdk::HostAddresses(address.host, address.port).find(kListenLookupLimit);
   if (found.addresses.empty()) throw sdk::Error(KVS_E_INVALID, address.text() + ": " + found.error);
   // IPv4 comes first, as in etcd and in the APIs, because others dial "localhost" as 127.0.0.1.
-  std::ranges::stable_partition(
-      found.addresses, [](const sdk::SocketAddress& at) { return at.get()->sa_family == AF_INET; });
+  std::stable_partition(
+      found.addresses.begin(), found.addresses.end(),
+      [](const sdk::SocketAddress& at) { return at.get()->sa_family == AF_INET; });
   int error = 0;
   for (const sdk::SocketAddress& at : found.addresses) {
     const bool v6 = at.get()->sa_family == AF_INET6;
