@@ -18,6 +18,8 @@
 namespace kvstore::net {
 namespace {
 
+constexpr int kNotSentLowWater = 25;  // TCP_NOTSENT_LOWAT, which the archives' glibc lacks
+
 constexpr int kBacklog = 1024;
 constexpr int kAcceptsAtOnce = 64;
 constexpr uint64_t kPauseNs = 100'000'000;  // after a failed accept, such as EMFILE
@@ -100,7 +102,7 @@ void Listener::on_turn(uint32_t) {
     } else if (socket.fd() >= 0) {
       const int on = 1;
       ::setsockopt(socket.fd(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-      ::setsockopt(socket.fd(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kKernelUnsentBytes,
+      ::setsockopt(socket.fd(), IPPROTO_TCP, kNotSentLowWater, &kKernelUnsentBytes,
                    sizeof kKernelUnsentBytes);
       on_accept_(std::move(socket), Poco::Net::SocketAddress(address, length));
     } else if (errno != ECONNABORTED && errno != EINTR) {
