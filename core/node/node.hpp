@@ -208,8 +208,8 @@ class Node {
   QuotaUsage quota_usage() const { return status_.quota_usage(); }
   bool is_alone() const { return ctx_.is_alone(); }
   bool is_installing_snapshot() const { return ctx_.installing(); }
-  // Includes the remedy.  Empty if there is a leader.
   const Health& health() const { return health_; }
+  // Includes the remedy.  Empty if there is a leader.
   std::string why_no_leader() const { return health_.missing_leader().why; }
   // Returns true if this node has no cluster, but a peer has one or rejects this node.
   bool is_outside_cluster() const;

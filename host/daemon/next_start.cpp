@@ -60,7 +60,7 @@ std::string NextStart::find_problem(const std::stop_token& stop) const {
   for (std::string line; std::getline(lines, line);) {
     if (line.starts_with("kvstore-")) error = line.substr(line.find(' ') + 1);
   }
-  // What came through a pipe cannot be read again, but the next start gets a new one.
+  // A pipe cannot be read twice, but the next start gets a new one.
   for (const char* pipe : {"/dev/fd/", "/dev/stdin", "/proc/self/fd/"}) {
     if (error.find(pipe) != std::string::npos) return "";
   }

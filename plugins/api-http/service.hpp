@@ -37,10 +37,10 @@ class Service final : public Context {
 
   // Selects the route, and checks the header and the limits. Sets request->tail.
   Admission admit(Request* request);
-  // Charges `response` against max_body_bytes while the client receives it. Call it before sending.
-  // Returns the permit for a body of this size.  Throws a 429 error if there is no room.
-  // [any-thread]
+  // Returns the permit for a body of this size.  Throws a 429 error if it exceeds max_body_bytes
+  // together with the other bodies.  [any-thread]
   Permit reserve_bytes(uint64_t bytes, uint64_t client);
+  // Charges `response` against max_body_bytes while the client receives it. Call it before sending.
   // If the response to a read exceeds the limit, replaces it with a 429 error.
   void bound_response(const Request& request, Admission* admission, Response* response);
   // Adds the headers that every response has, and passes it to the session.
