@@ -396,8 +396,12 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "encrypted data cannot be moved to another ke
   REQUIRE(at(0).start().ok());
   // The foreign entries count as damaged, and are dropped because the state has its own.
   if (store == "log") CHECK(in("two").get("k") == "two");
-  const std::string listed = verb("keyspace.list", nlohmann::json::object()).dump();
-  if (store == "state") CHECK_MESSAGE(has(listed, "fails authentication"), listed);
+  // The replica finds the damage on its own thread, and reports it to `default`.
+  std::string listed;
+  const auto is_reported = [&] {
+    return has(listed = verb("keyspace.list").dump(), "fails authentication");
+  };
+  if (store == "state") CHECK_MESSAGE(eventually(is_reported), listed);
 }
 
 TEST_CASE("the audit log names every keyspace except default") {
