@@ -29,6 +29,7 @@ target_link_libraries(kvstore_host PRIVATE kvstore_flag_values nlohmann_json::nl
   prometheus-cpp::core Boost::headers ${CMAKE_DL_LIBS})
 target_link_libraries(kvstore_host PUBLIC kvstore_secret_file)
 add_subdirectory(tls)
+add_subdirectory(issuers)
 add_subdirectory(daemon)
 add_subdirectory(etcd)
 # gcc 12 sees uninitialised members inside std::regex, which valijson uses, when sanitizers are on.

@@ -215,8 +215,11 @@ Status assign(Json* document, const std::string& path, const Json& value) {
     if (top == "peers" || top == "initial_members") (*document)[top] = Json::array();
     if (top == "transport") (*document)[top] = {{"plugin", "transport-thrift"}};
   }
-  if (path.starts_with("load.limits.") && !(*document)["load"].contains("limits"))
-    (*document)["load"]["limits"] = Json::array();
+  for (const auto& [section, list] : {std::pair("load", "limits"), std::pair("auth", "issuers")}) {
+    if (path.starts_with(std::string(section) + '.' + list + '.') &&
+        !(*document)[section].contains(list))
+      (*document)[section][list] = Json::array();
+  }
   Result<Json*> at = locate(document, path);
   if (!at) return at.status();
   **at = value;

@@ -52,6 +52,11 @@ struct RaftConfig {
   uint64_t lane_queue_bytes_max = 64 << 20;
 };
 
+struct IssuerConfig {
+  std::string url, audience;
+  std::string jwks_url, jwks_file, ca_file, token_file;
+};
+
 struct AuthConfig {
   bool required = false;
   std::string root_password_file;
@@ -60,6 +65,7 @@ struct AuthConfig {
   uint64_t hash_cost = 5;
   uint64_t session_ms = 3'600'000;
   uint64_t stale_ms_max = 10'000;
+  std::vector<IssuerConfig> issuers;
 };
 
 struct AuditConfig {

@@ -48,7 +48,10 @@ KVS_CONFIG_FIELDS(for_each_key, AuditConfig, file, events, keys, file_bytes_max,
                   when_full)
 
 KVS_CONFIG_FIELDS(for_each_key, AuthConfig, required, root_password_file, allow_plaintext,
-                  open_metrics, hash_cost, session_ms, stale_ms_max)
+                  open_metrics, hash_cost, session_ms, stale_ms_max, issuers)
+
+KVS_CONFIG_FIELDS(for_each_key, IssuerConfig, url, audience, jwks_url, jwks_file, ca_file,
+                  token_file)
 
 KVS_CONFIG_FIELDS(for_each_key, StateSyncConfig, interval_ms, bytes)
 
@@ -76,14 +79,17 @@ KVS_CONFIG_FIELDS(for_each_key, LoadConfig, slow_ms, log_slow, prefix_depth, lim
 KVS_CONFIG_FIELDS(for_each_key, RateLimitConfig, user, role, address, keyspace, calls_per_second,
                   bytes_per_second)
 
-// For nlohmann_json, which converts the list of limits with them.
-template <typename Document>
-void from_json(const Document& object, RateLimitConfig& limit) {
-  for_each_key(limit, [&](const char* key, auto& member) { member = object.value(key, member); });
+template <typename T>
+concept ListElement = std::is_same_v<T, RateLimitConfig> || std::is_same_v<T, IssuerConfig>;
+
+// For nlohmann_json, which converts the lists with them.
+template <typename Document, ListElement T>
+void from_json(const Document& object, T& element) {
+  for_each_key(element, [&](const char* key, auto& member) { member = object.value(key, member); });
 }
-template <typename Document>
-void to_json(Document& object, const RateLimitConfig& limit) {
-  for_each_key(limit, [&](const char* key, const auto& member) { object[key] = member; });
+template <typename Document, ListElement T>
+void to_json(Document& object, const T& element) {
+  for_each_key(element, [&](const char* key, const auto& member) { object[key] = member; });
 }
 
 }  // namespace kvstore::host

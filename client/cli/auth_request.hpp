@@ -25,6 +25,8 @@ int run_auth_request(const Options& options, client::Client& client, Io& io,
 int run_auth_change(const Options& options, client::Client& client, Io& io,
                     const AuthRequest& request, const std::string& message);
 
+int run_auth_unify(const Options& options, client::Client& client, Io& io);
+
 // Returns a field as escaped text.  A list is joined by commas.  A missing or empty field is "-".
 std::string field_text(const Json& object, const char* name);
 // Returns the objects in a list field.

@@ -3,6 +3,7 @@
 
 #include "auth_request.hpp"
 #include "command.hpp"
+#include "commands_backup.hpp"
 #include "exit_code.hpp"
 #include "lib/percent.hpp"
 
@@ -13,34 +14,19 @@ int run_auth_status(const Options& options, client::Client& client, Io& io) {
   return run_auth_request(options, client, io, {"GET", ""}, [&](const Json& status) {
     io.out << "auth " << field_text(status, "state") << ", rules revision "
            << field_text(status, "rules_revision") << '\n';
+    if (field_text(status, "unified") == "false" && field_text(status, "state") == "on")
+      io.out << "This keyspace admits no cluster users: see 'auth unify'.\n";
     if (!status.contains("user")) return;
     io.out << "user " << field_text(status, "user") << ", roles " << field_text(status, "roles")
            << '\n';
   });
 }
 
-// Returns "" if there are none, or if this client cannot list them.
-std::string other_keyspaces(const Options& options, client::Client& client) {
-  if (!options.keyspace.empty() && options.keyspace != "default") return "";
-  const auto list = client.list_keyspaces();
-  std::string names;
-  for (size_t i = 1; list && i < list->keyspaces.size(); ++i)
-    names += (i == 1 ? "" : ", ") + escape(list->keyspaces[i].name);
-  return names;
-}
-
 int run_auth_set(const Options& options, client::Client& client, Io& io) {
   const std::string state = options.command.substr(options.command.find(' ') + 1);
   Json body = {{"state", state}};
   if (options.force) body["force"] = true;
-  // Ask first: afterwards this client may have no user.
-  const std::string others = state == "on" ? other_keyspaces(options, client) : "";
-  const int code = run_auth_change(options, client, io, {"PUT", "", body}, "auth " + state);
-  if (code == kExitDone && !others.empty()) {
-    io.err << "Each keyspace has its own users.  Check these with --keyspace NAME auth status: "
-           << others << '\n';
-  }
-  return code;
+  return run_auth_change(options, client, io, {"PUT", "", body}, "auth " + state);
 }
 
 int run_auth_login(const Options& options, client::Client& client, Io& io) {
@@ -103,6 +89,10 @@ void add_auth_commands(CLI::App& app, Options& options) {
               "Allow every request, and count those that would be refused");
   add_command(auth, options, "on", run_auth_set, "Refuse requests that the rules do not allow")
       .add_flag("--force", options.force, "Even if the nodes do not require TLS from each other");
+  CLI::App& unify = add_command(auth, options, "unify", run_auth_unify,
+                                "Let the separate keyspaces admit the cluster users");
+  unify.add_flag("--yes", options.is_confirmed, "Do not ask");
+  add_token_dir(unify, options);
   add_command(auth, options, "login", run_auth_login, "Print a session token for --user")
       .footer("export KVSTORE_TOKEN=$(kvstore-client --user NAME auth login)");
   add_command(auth, options, "logout", run_auth_logout, "End all sessions of the current user");

@@ -401,9 +401,13 @@ void add_allow_plaintext(CLI::App& command, Options& options, const std::string&
 
 void add_copy_options(CLI::App& command, Options& options) {
   add_allow_plaintext(command, options, "Copy an encrypted cluster without --key-file");
+  add_token_dir(command, options);
+}
+
+void add_token_dir(CLI::App& command, Options& options) {
   command
       .add_option("--token-dir", options.backup.token_dir,
-                  "Use the service key in DIR/NAME.token for the keyspace NAME, if that exists")
+                  "For separate keyspaces: use the service key in DIR/NAME.token, if that exists")
       ->check(CLI::ExistingDirectory.description(""))
       ->type_name("DIR");
 }

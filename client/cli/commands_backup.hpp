@@ -12,6 +12,7 @@ void add_backup_source(CLI::App& command, Options& options);
 void add_backup_key(CLI::App& command, Options& options,
                     const std::string& subject = "The backups are");
 void add_allow_plaintext(CLI::App& command, Options& options, const std::string& help);
+void add_token_dir(CLI::App& command, Options& options);
 // Adds --allow-plaintext, and --token-dir, to a command that copies a cluster.
 void add_copy_options(CLI::App& command, Options& options);
 

@@ -6,6 +6,7 @@
 
 #include <fmt/format.h>
 
+#include "auth_request.hpp"
 #include "command.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
@@ -135,6 +136,25 @@ std::vector<std::string> keyspace_problems(const client::ClusterStatus& status,
   return problems;
 }
 
+// `status` is that of a keyspace other than `default`.
+std::string usage_of(const Json& status) {
+  const auto number = [&](const char* name) {
+    return sdk::parse_number<uint64_t>(field_text(status, name)).value_or(0);
+  };
+  const uint64_t keys_max = number("keys_max"), bytes_max = number("bytes_max");
+  return fmt::format(
+      "{}{} keys, {}{}", number("keys"), keys_max != 0 ? fmt::format(" of {}", keys_max) : "",
+      format_bytes(number("bytes")), bytes_max != 0 ? " of " + format_bytes(bytes_max) : "");
+}
+
+// For a command that changes one keyspace, which users may take for the whole cluster.
+void name_default(const Options& options, client::Client& client, Io& io) {
+  if (!options.keyspace.empty()) return;
+  const auto status = client.status();
+  if (status && sdk::parse_json<Json>(status->json).contains("other_keyspaces"))
+    io.err << "This was the keyspace 'default'.  For another one, pass --keyspace.\n";
+}
+
 int run_cluster_status(const Options& options, client::Client& client, Io& io) {
   const bool has_health = options.protocol == Protocol::kHttp;
   const auto status = client.status(has_health);
@@ -162,6 +182,7 @@ int run_cluster_status(const Options& options, client::Client& client, Io& io) {
                         std::to_string(status->commit_index) + ", applied " +
                         std::to_string(status->applied_index));
   line("revision ", std::to_string(status->revision));
+  if (document.contains("keys_max")) line("usage    ", usage_of(document));
   io.out << '\n';
   print_members(*status, failed, io);
   if (!status->problem.empty()) {
@@ -236,6 +257,7 @@ int run_member_list(const Options& options, client::Client& client, Io& io) {
 int run_transfer_leader(const Options& options, client::Client& client, Io& io) {
   const auto done = client.transfer_leader(options.node_id);
   if (!done) return fail(options, io, done.error());
+  name_default(options, client, io);
   return print_result(options, io, {{"node_id", options.node_id}, {"leader", true}},
                       "OK " + escape(options.node_id) + " is the leader\n");
 }
@@ -253,6 +275,7 @@ int run_compact(const Options& options, client::Client& client, Io& io) {
   }
   const auto done = client.compact(revision);
   if (!done) return fail(options, io, done.error());
+  name_default(options, client, io);
   if (options.format == Format::kJson) return print_json_text(options, io, done->json);
   io.out << "OK revisions from " << done->compacted_revision << " onward are readable\n";
   return kExitDone;

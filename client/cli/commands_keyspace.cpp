@@ -33,15 +33,16 @@ void print_keyspaces(const std::vector<Keyspace>& keyspaces, Io& io) {
     const Colour colour = one.status == "ok"       ? Colour::kGood
                           : one.status == "moving" ? Colour::kNone
                                                    : Colour::kBad;
-    table.add({{escape(one.name), Colour::kStrong},
-               {escape(one.status), colour},
-               {one.leader.empty() ? "-" : escape(one.leader)},
-               {one.auth.empty() ? "-" : escape(one.auth)},
-               {usage_text(one.keys, one.settings.keys_max,
-                           [](uint64_t n) { return std::to_string(n); })},
-               {usage_text(one.bytes, one.settings.bytes_max, format_bytes)},
-               {replicas_text(one)},
-               {backup_text(one.backup_time_ms)}});
+    table.add(
+        {{escape(one.name), Colour::kStrong},
+         {escape(one.status), colour},
+         {one.leader.empty() ? "-" : escape(one.leader)},
+         {one.auth.empty() ? "-" : escape(one.auth) + (one.unified == false ? ",separate" : "")},
+         {usage_text(one.keys, one.settings.keys_max,
+                     [](uint64_t n) { return std::to_string(n); })},
+         {usage_text(one.bytes, one.settings.bytes_max, format_bytes)},
+         {replicas_text(one)},
+         {backup_text(one.backup_time_ms)}});
   }
   table.print(io.out, io.colours);
   for (const Keyspace& one : keyspaces) {

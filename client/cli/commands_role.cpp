@@ -54,6 +54,7 @@ int run_role_request(const Options& options, client::Client& client, Io& io,
                      const AuthRequest& request) {
   return run_auth_request(options, client, io, request, [&](const Json& role) {
     io.out << (request.method == "GET" ? "" : "OK ") << "role " << field_text(role, "name");
+    if (role.contains("cluster_wide")) io.out << ", cluster-wide";
     const std::string capabilities = field_text(role, "capabilities");
     io.out << (capabilities == "-" ? "" : ", capabilities " + capabilities) << '\n';
     for (const Json& permission : field_objects(role, "permissions")) {
@@ -67,9 +68,15 @@ std::string role_path(const Options& options) {
 }
 
 int run_role_add(const Options& options, client::Client& client, Io& io) {
-  const Json body = {{"exists", false},
-                     {"permissions", permissions_of(options.auth)},
-                     {"capabilities", options.auth.capabilities}};
+  Json body = {{"exists", false},
+               {"permissions", permissions_of(options.auth)},
+               {"capabilities", options.auth.capabilities}};
+  if (options.auth.is_cluster_wide) body["cluster_wide"] = true;
+  return run_role_request(options, client, io, {"PUT", role_path(options), body});
+}
+
+int run_role_scope(const Options& options, client::Client& client, Io& io) {
+  const Json body = {{"exists", true}, {"cluster_wide", options.auth.is_cluster_wide}};
   return run_role_request(options, client, io, {"PUT", role_path(options), body});
 }
 
@@ -80,12 +87,15 @@ int run_role_get(const Options& options, client::Client& client, Io& io) {
 int run_role_list(const Options& options, client::Client& client, Io& io) {
   return run_auth_request(options, client, io, {"GET", "/roles"}, [&](const Json& list) {
     Table table({"ROLE", "PERMISSIONS", "CAPABILITIES"});
+    std::string wide;
     for (const Json& role : field_objects(list, "roles")) {
       table.add({{field_text(role, "name"), Colour::kStrong},
                  {field_text(role, "permission_count")},
                  {field_text(role, "capabilities")}});
+      if (role.contains("cluster_wide")) wide += ' ' + field_text(role, "name");
     }
     table.print(io.out, io.colours);
+    if (!wide.empty()) io.out << "Cluster-wide:" << wide << '\n';
   });
 }
 
@@ -190,7 +200,16 @@ void add_role_commands(CLI::App& app, Options& options) {
   add_permission_options(add, auth);
   add_capabilities(add, "--capability", "Allow these administrative calls")
       ->allow_extra_args(false);
+  const char* const everywhere = "The role applies to all present and future keyspaces";
+  add.add_flag("--cluster-wide", auth.is_cluster_wide, everywhere);
   add.callback([&auth] { check_permissions(auth); });
+  CLI::App& scope = add_named("scope", run_role_scope, "Set the keyspaces to which a role applies");
+  CLI::Option* wide = scope.add_flag("--cluster-wide", auth.is_cluster_wide, everywhere);
+  CLI::Option* narrow =
+      scope.add_flag("--default-only")->description("It applies only to 'default'")->excludes(wide);
+  scope.callback([wide, narrow] {
+    require(wide->count() + narrow->count() != 0, "give --cluster-wide or --default-only");
+  });
   add_command(role, options, "list", run_role_list, "List all roles");
   add_named("get", run_role_get, "Show a role and its permissions");
   add_named("delete", run_role_delete, "Delete a role");

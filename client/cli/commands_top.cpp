@@ -1,5 +1,6 @@
 // top: who loads the cluster.
 #include <algorithm>
+#include <map>
 
 #include <kvstore/sdk/text/base64.hpp>
 #include <kvstore/sdk/text/json.hpp>
@@ -10,6 +11,7 @@
 #include "command.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
+#include "other_keyspaces.hpp"
 #include "progress.hpp"
 
 namespace kvstore::cli {
@@ -77,10 +79,11 @@ void print_top_table(const std::vector<Json>& rows, const std::vector<TopColumn>
 
 void print_top(const Json& report, size_t rows_max, Io& io) {
   const char* separator = "";
-  const auto print = [&](const char* heading, const char* list,
-                         const std::vector<TopColumn>& columns) {
+  const auto print = [&](const char* heading, const char* list, std::vector<TopColumn> columns) {
     std::vector<Json> rows = field_objects(report, list);
     if (rows.empty()) return;
+    if (rows.front().contains("keyspace"))
+      columns.insert(columns.begin(), {"KEYSPACE", "keyspace"});
     rows.resize(std::min(rows.size(), rows_max));
     io.out << std::exchange(separator, "\n") << heading << '\n';
     print_top_table(rows, columns, io);
@@ -92,7 +95,7 @@ void print_top(const Json& report, size_t rows_max, Io& io) {
   const TopColumn time{"TIME MS/S", "time_ms_per_s", top_rate};
   const TopColumn refused{"REFUSED/S", "refused_per_s", top_rate};
   if (field_objects(report, "users").empty()) {
-    io.out << "No requests in the last five seconds. For another keyspace, pass --keyspace.\n";
+    io.out << "No requests in the last five seconds.\n";
     separator = "\n";
   }
   print("Users", "users", {user, calls, bytes, time, refused});
@@ -112,26 +115,69 @@ void print_top(const Json& report, size_t rows_max, Io& io) {
          {"MS", "total_ms", top_phases}});
 }
 
-int run_top(const Options& options, client::Client& client, Io& io) {
+client::Result<Json> read_report(const Options& options, client::Client& client) {
   const auto response = client.top_json(options.sort);
   if (!response) {
     client::Error error = response.error();
     if (error.code == "unknown_route" || error.http_status == 501)
       error.message = "the server or its leader has an older version: upgrade all members first";
-    return fail(options, io, error);
+    return error;
   }
-  const Json report = sdk::parse_json<Json>(*response);
-  if (!report.contains("missing")) {
-    return fail(options, io,
-                {client::ErrorKind::kRefused, "malformed_response",
-                 "the response is not a report of the load (is it a kvstore server?)"});
+  Json report = sdk::parse_json<Json>(*response);
+  if (report.contains("missing")) return report;
+  return client::Error{client::ErrorKind::kRefused, "malformed_response",
+                       "the response is not a report of the load (is it a kvstore server?)"};
+}
+
+// Adds the rows of one keyspace to the report of the cluster.
+void merge_report(const Options& options, const std::string& keyspace, const Json& own, Json* all) {
+  const std::string rate = options.sort == "time" ? "time_ms_per_s" : options.sort + "_per_s";
+  const std::map<std::string, std::string> orders{{"users", rate},
+                                                  {"addresses", rate},
+                                                  {"prefixes", rate},
+                                                  {"watches", "lag_revisions"},
+                                                  {"slow", "time_ms"}};
+  for (const auto& [list, field] : orders) {
+    std::vector<Json> rows = field_objects(*all, list.c_str());
+    for (Json& row : field_objects(own, list.c_str()))
+      rows.emplace_back(std::move(row))["keyspace"] = keyspace;
+    std::ranges::stable_sort(rows, std::greater(), [name = field.c_str()](const Json& row) {
+      return top_number(row, name);
+    });
+    (*all)[list] = rows;
   }
-  if (options.format == Format::kJson) return print_json_text(options, io, *response);
+  Json& missing = (*all)["missing"];
+  for (const Json& node : own["missing"]) {
+    if (std::count(missing.begin(), missing.end(), node) == 0) missing.push_back(node);
+  }
+}
+
+int run_top(const Options& options, client::Client& client, Io& io) {
+  const auto first = read_report(options, client);
+  if (!first) return fail(options, io, first.error());
+  const auto others = other_keyspaces(options, client);
+  if (!others) return fail(options, io, others.error());
+  Json report = *first;
+  if (!others->empty()) {
+    for (const char* list : {"users", "addresses", "prefixes", "watches", "slow"})
+      report.erase(list);
+    merge_report(options, "default", *first, &report);
+  }
+  const auto add = [&](const std::string& name,
+                       client::Client& own) -> std::optional<client::Error> {
+    const auto part = read_report(options, own);
+    if (!part) return part.error();
+    merge_report(options, name, *part, &report);
+    return std::nullopt;
+  };
+  const std::optional<client::Error> error = in_each(options, *others, add);
+  if (options.format == Format::kJson)
+    return error ? fail(options, io, *error) : print_result(options, io, report, "");
   print_top(report, options.rows, io);
   if (!report["missing"].empty())
     io.err << "warning: the figures lack " << field_text(report, "missing")
            << ": unreachable, or an older version\n";
-  return kExitDone;
+  return error ? fail(options, io, *error) : kExitDone;
 }
 
 }  // namespace

@@ -1,9 +1,15 @@
 // user add, list, get, delete, passwd, grant, revoke.
 #include <kvstore/sdk/text/ascii.hpp>
+#include <kvstore/sdk/text/json.hpp>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "auth_request.hpp"
 #include "command.hpp"
+#include "commands_backup.hpp"
 #include "credentials.hpp"
+#include "other_keyspaces.hpp"
 
 namespace kvstore::cli {
 namespace {
@@ -19,23 +25,29 @@ client::Result<std::string> ask_new_password(const std::string& user) {
                        "the two passwords differ"};
 }
 
-// Like run_auth_change(), and also names the service keys that have ended with a password.
+// Also names the service keys that have ended with a password.
+void print_change(const Options& options, const Json& user, const std::string& outcome, Io& io) {
+  io.out << "OK user " << escape(options.auth.name) << ' ' << outcome << '\n';
+  for (const Json& key : field_objects(user, "revoked_keys")) {
+    io.out << "Revoked service key " << field_text(key, "id") << " of user "
+           << field_text(key, "user") << ", label " << field_text(key, "label") << '\n';
+  }
+}
+
 int change_user(const Options& options, client::Client& client, Io& io, const AuthRequest& request,
                 const std::string& outcome) {
-  return run_auth_request(options, client, io, request, [&](const Json& user) {
-    io.out << "OK user " << escape(options.auth.name) << ' ' << outcome << '\n';
-    for (const Json& key : field_objects(user, "revoked_keys")) {
-      io.out << "Revoked service key " << field_text(key, "id") << " of user "
-             << field_text(key, "user") << ", label " << field_text(key, "label") << '\n';
-    }
-  });
+  return run_auth_request(options, client, io, request,
+                          [&](const Json& user) { print_change(options, user, outcome, io); });
 }
 
 // Sends `body` with the new password.
 int put_user(const Options& options, client::Client& client, Io& io, Json body,
              const std::string& outcome) {
   const AuthOptions& auth = options.auth;
-  if (auth.no_password) {
+  if (!auth.issuer.empty()) {
+    body["issuer"] = auth.issuer;
+    body["claims"] = auth.claims;
+  } else if (auth.no_password) {
     body["password"] = nullptr;
   } else {
     const bool is_hash = !auth.password_hash_file.empty();
@@ -59,14 +71,24 @@ int run_user_passwd(const Options& options, client::Client& client, Io& io) {
                   options.auth.no_password ? "has no password" : "has a new password");
 }
 
+std::string password_text(const Json& user) {
+  if (user.contains("cluster_user")) return "(cluster user)";
+  return field_text(user, "has_password") == "true" ? "yes" : "no";
+}
+
 void print_users(const std::vector<Json>& users, Io& io) {
   Table table({"USER", "PASSWORD", "ROLES"});
   for (const Json& user : users) {
     table.add({{field_text(user, "name"), Colour::kStrong},
-               {field_text(user, "has_password") == "true" ? "yes" : "no"},
+               {password_text(user)},
                {field_text(user, "roles")}});
   }
   table.print(io.out, io.colours);
+  for (const Json& user : users) {
+    if (!user.contains("issuer")) continue;
+    io.out << field_text(user, "name") << ": tokens of " << field_text(user, "issuer") << " with "
+           << escape(user.value("claims", Json()).dump()) << '\n';
+  }
 }
 
 int run_user_list(const Options& options, client::Client& client, Io& io) {
@@ -79,9 +101,51 @@ int run_user_get(const Options& options, client::Client& client, Io& io) {
                           [&](const Json& user) { print_users(std::vector<Json>(1, user), io); });
 }
 
+// Returns the keyspaces that have a local user of this name, who may be the same person.
+client::Result<std::vector<std::string>> find_namesakes(
+    const Options& options, const std::vector<client::Keyspace>& others) {
+  const std::string path = auth_path("users", options.auth.name);
+  std::vector<std::string> names;
+  const auto find = [&](const std::string& name,
+                        client::Client& own) -> std::optional<client::Error> {
+    auto user = own.auth_json("GET", path);
+    if (user && sdk::parse_json<Json>(*user).contains("cluster_user")) return std::nullopt;
+    if (user && options.auth.everywhere) user = own.auth_json("DELETE", path);
+    if (user) names.push_back(name);
+    return user || user.error().code == "user_not_found" ? std::nullopt
+                                                         : std::optional(user.error());
+  };
+  if (const auto error = in_each(options, others, find)) return *error;
+  return names;
+}
+
 int run_user_delete(const Options& options, client::Client& client, Io& io) {
-  return change_user(options, client, io, {"DELETE", auth_path("users", options.auth.name)},
-                     "deleted");
+  // These two come first, because the caller may be the user.
+  const auto others = other_keyspaces(options, client);
+  const auto local = others ? find_namesakes(options, *others) : others.error();
+  const std::string& name = options.auth.name;
+  const AuthRequest request{"DELETE", auth_path("users", name)};
+  if (local && local->empty()) return change_user(options, client, io, request, "deleted");
+  const auto deleted = client.auth_json(request.method, request.path);
+  if (!deleted && deleted.error().code != "user_not_found")
+    return fail(options, io, deleted.error());
+  if (deleted && options.format == Format::kTable)
+    print_change(options, sdk::parse_json<Json>(*deleted), "deleted", io);
+  if (!local) {
+    client::Error error = local.error();
+    error.message += fmt::format("; a local user '{}' may remain there", name);
+    return fail(options, io, error);
+  }
+  const std::string places = fmt::to_string(fmt::join(*local, ", "));
+  if (!options.auth.everywhere) {
+    return fail(options, io,
+                {client::ErrorKind::kRefused, "user_exists",
+                 fmt::format("a local user '{}' remains in {}: pass --everywhere to delete those "
+                             "too, or --keyspace to select one",
+                             name, places)});
+  }
+  return print_result(options, io, {{"name", name}, {"deleted", true}, {"keyspaces", *local}},
+                      fmt::format("OK local user {} deleted in {}\n", escape(name), places));
 }
 
 int change_user_role(const Options& options, client::Client& client, Io& io, const char* method) {
@@ -119,6 +183,29 @@ void add_password_options(CLI::App& command, AuthOptions& auth) {
       ->excludes(hash);
 }
 
+void add_issuer_options(CLI::App& command, AuthOptions& auth) {
+  CLI::Option* issuer =
+      command.add_option("--issuer", auth.issuer, "The user logs in with tokens of this issuer")
+          ->excludes("--new-password-file", "--password-hash-file")
+          ->check(CLI::Validator(
+              [](const std::string& url) { return url.empty() ? "the value is empty" : ""; }, ""))
+          ->type_name("URL");
+  const auto set = [&auth](const std::vector<std::string>& claims) {
+    for (const std::string& claim : claims) {
+      const size_t equals = claim.find('=');
+      require(equals != std::string::npos, "--claim needs NAME=VALUE, such as groups=dev");
+      require(auth.claims.emplace(claim.substr(0, equals), claim.substr(equals + 1)).second,
+              "--claim repeats a name: add a user for each value");
+    }
+  };
+  issuer->needs(command
+                    .add_option_function<std::vector<std::string>>(
+                        "--claim", set, "Such a token must have this claim; may be repeated")
+                    ->allow_extra_args(false)
+                    ->needs(issuer)
+                    ->type_name("NAME=VALUE"));
+}
+
 }  // namespace
 
 void add_user_commands(CLI::App& app, Options& options) {
@@ -133,9 +220,18 @@ void add_user_commands(CLI::App& app, Options& options) {
       ->allow_extra_args(false)
       ->type_name("NAME");
   add_password_options(add, options.auth);
+  add_issuer_options(add, options.auth);
   add_command(user, options, "list", run_user_list, "List all users");
   add_named("get", run_user_get, "Show a user");
-  add_named("delete", run_user_delete, "Delete a user and the user's service keys");
+  CLI::App& remove =
+      add_named("delete", run_user_delete, "Delete a user and the user's service keys");
+  remove.add_flag("--everywhere", options.auth.everywhere,
+                  "Also delete the local users of this name in all keyspaces");
+  add_token_dir(remove, options);
+  remove.callback([&options] {
+    require(!options.auth.everywhere || options.keyspace.empty(),
+            "--everywhere cannot be combined with --keyspace or KVSTORE_KEYSPACE");
+  });
   CLI::App& passwd =
       add_named("passwd", run_user_passwd, "Change a password; ends its sessions and service keys");
   add_password_options(passwd, options.auth);

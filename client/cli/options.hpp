@@ -50,6 +50,10 @@ struct AuthOptions {
   std::map<std::string, std::string> range;               // fields such as "start" and "end"
   std::vector<std::string> access;                        // to `range`
   std::string label;                                      // key create
+  std::string issuer;                                     // user add
+  std::map<std::string, std::string> claims;              // likewise
+  bool everywhere = false;                                // user delete
+  bool is_cluster_wide = false;                           // role add, scope
 };
 
 struct CertOptions {
@@ -182,7 +186,7 @@ struct Options {
   AuditFilter audit;
   client::HistoryOptions history;
   bool dry_run = false;       // delete, import, undo
-  bool is_confirmed = false;  // undo
+  bool is_confirmed = false;  // undo, auth unify
   bool count_only = false;    // get, list
   bool has_value = false;     // put, elect: the command line gives the value or its file
   bool listens = false;       // elect

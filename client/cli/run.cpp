@@ -32,8 +32,8 @@ const char* advice_for(const Options& options, const client::Error& error) {
     return "Each side has its own options for TLS and users, such as --from-user and --to-tls.\n";
   if ((code == "unauthenticated" || code == "invalid_token") &&
       error.message.starts_with("keyspace '")) {
-    return "Each keyspace has its own users and tokens: put NAME.token into --token-dir, or select "
-           "one with --keyspace.\n";
+    return "A separate keyspace has only its own users: see 'auth unify', or select one with "
+           "--keyspace.\n";
   }
   if (code == "unauthenticated") {
     return "Pass --user, --token-file, or --tls with the certificate of an existing user.\n";

@@ -12,6 +12,7 @@
 #include "exit_code.hpp"
 #include "progress.hpp"
 #include "seal/sealed_file.hpp"
+#include "snapshot_input.hpp"
 #include "snapshot_summary.hpp"
 
 namespace kvstore::cli {

@@ -60,6 +60,7 @@ Keyspace to_keyspace(const Json& document, std::string json) {
   out.keys = find_number(document, "keys");
   out.bytes = find_number(document, "bytes");
   out.backup_time_ms = find_number(document, "backup_time_ms");
+  if (document.contains("unified")) out.unified = document["unified"] == true;
   for (const auto& [name, member] : kNumberSettings)
     out.settings.*member = find_number(document, name);
   if (document.contains("history_keep"))

@@ -128,6 +128,8 @@ std::string_view reason_json(Reason reason) {
       return R"({"code":"not_empty"})";
     case Reason::kRateLimited:
       return R"({"code":"rate_limited"})";
+    case Reason::kPending:
+      return R"({"code":"pending"})";
     case Reason::kNone:
     case Reason::kTooManyLeases:
     case Reason::kMarkedDamaged:

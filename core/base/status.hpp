@@ -89,7 +89,8 @@ enum class Reason : uint8_t {
   kContradicted = 38,        // CORRUPT: the leader lacks an entry that this node has committed
   kNotEmpty = 39,            // CONFLICT: the keyspace to delete has keys, or may have some
   kRateLimited = 40,         // BUSY: the client has exceeded load.limits
-  kUnfit = 41,  // CORRUPT: a majority can replace this replica, and it must never run again
+  kUnfit = 41,    // CORRUPT: a majority can replace this replica, and it must never run again
+  kPending = 42,  // CONFLICT: a change of the rules is stored, but does not cover every keyspace
 };
 
 // Returns the document that reports a reason to API plugins, such as {"code":"too_stale"}.  It is

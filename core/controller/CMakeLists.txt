@@ -1,6 +1,7 @@
 kvs_library(kvstore_controller
   SOURCES controller.cpp
-          keyspaces/catalog.cpp keyspaces/catalog_check.cpp keyspaces/group_keeper.cpp keyspaces/host_feeder.cpp keyspaces/hosts.cpp
+          keyspaces/catalog.cpp keyspaces/catalog_check.cpp keyspaces/directory_keeper.cpp keyspaces/group_keeper.cpp
+          keyspaces/host_feeder.cpp keyspaces/hosts.cpp keyspaces/survey_documents.cpp
           keyspaces/keyspace_monitor.cpp keyspaces/keyspace_settings.cpp keyspaces/keyspace_survey.cpp keyspaces/keyspace_verbs.cpp
           keyspaces/local_replicas.cpp keyspaces/placement.cpp keyspaces/recovery_plan.cpp keyspaces/topology_publisher.cpp
           members/auto_membership.cpp members/bootstrap.cpp members/cluster_recovery.cpp members/copy_check.cpp

@@ -22,6 +22,7 @@ inline constexpr const char* kBallast = "ballast";
 // {"format": 1, "reserve_bytes": N, "old_bytes": {FOLDER: N}}.  The folders are relative to the
 // data directory.  The file is only a hint, so it is not synced, and readers ignore a damaged one.
 inline constexpr const char* kDiskHints = "disk.json";
+inline constexpr const char* kIssuerKeysPrefix = "issuer-";  // see host/issuers/README.md
 inline constexpr const char* kHostingRecord = "keyspaces";
 inline constexpr const char* kSpareSuffix = ".spare";  // see node_files.hpp
 inline constexpr const char* kReplicas = "replicas";

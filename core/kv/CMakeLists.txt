@@ -2,7 +2,7 @@ find_path(XXHASH_INCLUDE_DIR xxhash.h REQUIRED)
 
 kvs_library(kvstore_kv
   SOURCES range.cpp
-    auth/records.cpp auth/rules.cpp
+    auth/directory.cpp auth/record_set.cpp auth/records.cpp auth/rules.cpp
     commands/command_codec.cpp commands/fingerprint.cpp commands/result_codec.cpp commands/validate.cpp
     records/catalog_record.cpp records/history.cpp records/lease_records.cpp records/record.cpp records/system_records.cpp
     records/alarms.cpp records/namespace_records.cpp records/version_hints.cpp records/version_links.cpp

@@ -77,11 +77,13 @@ inline constexpr uint32_t kRevocationLevel = 20;
 inline constexpr uint32_t kWantedReplicasLevel = 20;
 // The feature level from which a damaged member takes what it cannot read from the others.
 inline constexpr uint32_t kMendLevel = 20;
+// The feature level that adds cluster users, and tokens of outside issuers.
+inline constexpr uint32_t kIdentityLevel = 20;
 
 // The time and the author of a change.  It is only information: no outcome may depend on it.
 struct Origin {
   uint64_t time_ms = 0;  // Unix time on the leader; may decrease between revisions; 0: unknown
-  uint64_t user = 0;     // auth::User::number; 0: none
+  uint64_t user = 0;     // auth::Caller::user; 0: none
   bool expired = false;  // the leader ended the key's lease or TTL
   bool operator==(const Origin&) const = default;
 };
@@ -455,7 +457,7 @@ struct AlarmChange {
 using Command =
     std::variant<Txn, UploadPart, UploadAbort, SweepUploads, Checkpoint, Compact, LeaseGrant,
                  LeaseEnd, RaiseLevel, BumpRevision, auth::Change, NamespaceChange, CatalogChange,
-                 StoreQuota, MirrorCommand, AlarmChange, LeaseCheckpoint>;
+                 StoreQuota, MirrorCommand, AlarmChange, LeaseCheckpoint, auth::DirectoryChange>;
 
 struct OpResult {
   Op::Kind kind = Op::Kind::kPut;

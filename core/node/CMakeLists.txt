@@ -1,6 +1,7 @@
 kvs_library(kvstore_node
   SOURCES arguments.cpp context.cpp identity.cpp membership.cpp node.cpp outgoing_snapshot.cpp raft_messages.cpp
-          auth/documents.cpp auth/session_sharing.cpp auth/verbs.cpp
+          auth/coverage.cpp auth/documents.cpp auth/key_verbs.cpp auth/role_verbs.cpp auth/session_sharing.cpp auth/user_verbs.cpp
+          auth/verb_call.cpp auth/verbs.cpp
           leases/lease_checkpoints.cpp leases/lease_clock.cpp leases/leases.cpp
           maintenance/alarm_verbs.cpp maintenance/compaction.cpp maintenance/damage_control.cpp maintenance/hash_comparer.cpp
           maintenance/history_compactor.cpp maintenance/history_retention.cpp maintenance/log_compactor.cpp

@@ -84,6 +84,7 @@ inline constexpr Verb kRows[] = {
 {"auth.status",         kRules,   kLocal,  kUser,     kNone,     kNormal, kNull, kRead,   kCommon},
 {"auth.check",          kRules,   kLocal,  kUser,     kNone,     kNormal, kCall, kSilent, kCommon},
 {"auth.set",            kRules,   kLocal,  kRoot,     kChange,   kNormal, kCall, kAuth,   kCommon},
+{"auth.unify",          kRules,   kLocal,  kRoot,     kChange,   kNormal, kCall, kAuth,   kCommon},
 {"auth.logout",         kRules,   kLocal,  kUser,     kChange,   kNormal, kCall, kAuth,   kCommon},
 {"auth.user.put",       kRules,   kLocal,  kUser,     kChange,   kNormal, kCall, kAuth,   kSecret},
 {"auth.user.get",       kRules,   kLocal,  kUser,     kNone,     kNormal, kCall, kRead,   kCommon},

@@ -16,6 +16,7 @@
 #include "kv/auth/records.hpp"
 #include "kv/store.hpp"
 #include "node/options.hpp"
+#include "runtime/auth/outside_token.hpp"
 #include "runtime/engine_limits.hpp"
 #include "runtime/load_options.hpp"
 #include "seal/cipher.hpp"
@@ -57,6 +58,9 @@ struct AuthOptions {
   // In a keyspace other than `default`: the mode of its first rules.  It serves nothing before
   // them.
   kv::auth::Mode inherited_mode = kv::auth::Mode::kOff;
+  bool is_born_unified = false;      // its leader makes those rules; see Keyspace
+  std::string inherited_hash;        // see kv::auth::Standing
+  TokenCheck check_outside_token;    // empty: there are no issuers
   std::string root_password_hash;    // for the first administrator; empty: no password
   bool client_certificates = false;  // clients can present certificates to this node
   bool allows_plaintext = false;

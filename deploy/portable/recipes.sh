@@ -3,8 +3,8 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 
 # A library follows those that it needs.  A new version of one rebuilds all later ones.
-libraries=(zlib pcre2 poco snappy leveldb fmtlib jemalloc libisal libxcrypt prometheus-cpp protobuf thrift yaml-cpp
-  sqlite3 nghttp2 openssl)
+libraries=(zlib pcre2 snappy leveldb fmtlib jemalloc libisal libxcrypt prometheus-cpp protobuf thrift yaml-cpp
+  sqlite3 nghttp2 openssl poco)
 # Debian 12 has the same upstream version of these, for mirrors that lack the source of Debian 13.
 unchanged_libraries=(leveldb)
 # Binary packages, of which only the headers are used.
@@ -73,8 +73,8 @@ build_pcre2() {
 
 build_poco() {
   with_cmake -DPOCO_UNBUNDLED=ON -DCMAKE_UNITY_BUILD=OFF \
-    -DENABLE_{ACTIVERECORD{,_COMPILER},APACHECONNECTOR,CRYPTO,DATA{,_MYSQL,_ODBC,_POSTGRESQL,_SQLITE},ENCODINGS,JSON,JWT}=OFF \
-    -DENABLE_{MONGODB,NETSSL,PAGECOMPILER{,_FILE2PAGE},PROMETHEUS,REDIS,UTIL,XML,ZIP}=OFF
+    -DENABLE_{ACTIVERECORD{,_COMPILER},APACHECONNECTOR,DATA{,_MYSQL,_ODBC,_POSTGRESQL,_SQLITE},ENCODINGS}=OFF \
+    -DENABLE_{MONGODB,PAGECOMPILER{,_FILE2PAGE},PROMETHEUS,REDIS,XML,ZIP}=OFF -DENABLE_{CRYPTO,JSON,JWT,NETSSL,UTIL}=ON
   cp cmake/FindPCRE2.cmake "$prefix/lib/cmake/Poco"
   # Poco has its own version of PCRE2's Unicode tables, under the same names.
   local library=$prefix/lib/libPocoFoundation.a

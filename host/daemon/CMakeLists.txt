@@ -1,6 +1,6 @@
 kvs_library(kvstore_daemon SOURCES backup_finder.cpp daemon.cpp history_choice.cpp next_start.cpp notify.cpp reload.cpp secrets.cpp
   server_options.cpp start_check.cpp storage_choice.cpp
-  LINK kvstore_host kvstore_runtime kvstore_tls PCH json)
+  LINK kvstore_host kvstore_issuers kvstore_runtime kvstore_tls PCH json)
 target_link_libraries(kvstore_daemon PRIVATE kvstore_commit Boost::headers nlohmann_json::nlohmann_json)
 target_compile_definitions(kvstore_daemon PRIVATE KVS_VERSION="${PROJECT_VERSION}")
 kvs_optimise_lightly(kvstore_daemon)

@@ -38,6 +38,7 @@
 #include "host/daemon/server_options.hpp"
 #include "host/daemon/start_check.hpp"
 #include "host/exposure.hpp"
+#include "host/issuers/issuers.hpp"
 #include "host/loader.hpp"
 #include "host/log_levels.hpp"
 #include "host/log_output.hpp"
@@ -401,6 +402,10 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
   if (!options) return report_error(line.config_prefix + options.status().message(), kExitUsage);
   status = load_old_plugins(config, changes, loader, services, &*options);
   if (!status.ok()) return report_error(status.message(), kExitUsage);
+  issuers::Issuers issuers;
+  status = issuers.load(config);
+  if (!status.ok()) return report_error(line.config_prefix + status.message(), kExitUsage);
+  options->replica.auth.check_outside_token = std::bind_front(&issuers::Issuers::check, &issuers);
   KeySources key_sources;
   auto keys = load_master_keys(config.encryption, &key_sources);
   if (!keys) return report_error(line.config_prefix + keys.status().message(), kExitUsage);
@@ -430,6 +435,7 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
     return next ? check_changes(line.config, next->config) : next.status();
   });
   options->replica.node.start_problem = [&next_start] { return next_start.problem(); };
+  issuers.start();
   Reloader reloader(line.config, log, &key_sources);
   return serve(line, std::move(*options), tls,
                [&](const char* cause, node::runtime::Server* server) {

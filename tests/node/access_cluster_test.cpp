@@ -81,7 +81,7 @@ struct Secured {
     cluster.caller = {kRootUser};
     cluster.control(leader(), "cluster.transfer", json{{"node_id", cluster[next].name()}}.dump());
     REQUIRE(cluster.run_until([&] { return cluster.leader() == next; }));
-    REQUIRE(cluster[next].machine().rules_revision() < rules_revision);
+    REQUIRE(cluster[next].machine().rules_stamp() < rules_revision);
     return next;
   }
 };

@@ -1,5 +1,5 @@
 kvs_library(kvs_sim
-  SOURCES alarms.cpp checker.cpp clients.cpp faults.cpp formation.cpp keyspaces.cpp lease_attacks.cpp lease_clients.cpp nemesis.cpp plan.cpp quotas.cpp range_writes.cpp repair.cpp revision_bumps.cpp round_trips.cpp run.cpp stale_reads.cpp state_comparisons.cpp
+  SOURCES alarms.cpp checker.cpp clients.cpp faults.cpp formation.cpp identity.cpp keyspaces.cpp lease_attacks.cpp lease_clients.cpp nemesis.cpp plan.cpp quotas.cpp range_writes.cpp repair.cpp revision_bumps.cpp round_trips.cpp run.cpp stale_reads.cpp state_comparisons.cpp
           mirror/lineage.cpp mirror/oracle.cpp mirror/run.cpp
           revocation/administrator.cpp revocation/oracle.cpp revocation/run.cpp revocation/users.cpp
           invariants/acknowledged_is_committed.cpp invariants/all.cpp invariants/bounded_queues.cpp
@@ -27,10 +27,11 @@ kvs_scale_timeout(properties)
 add_test(NAME sim.seeds COMMAND sim_test)
 add_test(NAME sim.revocation COMMAND sim_test --revocation)
 add_test(NAME sim.keyspaces COMMAND sim_test --keyspaces --seeds 100)
+add_test(NAME sim.identity COMMAND sim_test --identity --seeds 300)
 add_test(NAME sim.mirror COMMAND sim_test --mirror --seeds 100)
 add_test(NAME sim.lineage COMMAND sim_test --lineage --seeds 10000)
 add_test(NAME sim.repair COMMAND sim_test --repair --seeds 100)
-set_tests_properties(sim.seeds sim.revocation sim.keyspaces sim.mirror sim.lineage sim.repair PROPERTIES ${properties})
+set_tests_properties(sim.seeds sim.revocation sim.keyspaces sim.identity sim.mirror sim.lineage sim.repair PROPERTIES ${properties})
 
 # Copies of the core's libraries with the planted bugs.  The linker prefers their objects to the
 # members of the original libraries.
@@ -60,8 +61,8 @@ kvs_precompile(sim_mutants test)
 
 # One test for each bug.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS planted_bugs.txt mutants.cpp)
-file(STRINGS planted_bugs.txt core_bugs REGEX "^(formation |revocation |keyspaces |mirror |lineage |repair )?bug ")
-list(TRANSFORM core_bugs REPLACE "^(formation |revocation |keyspaces |mirror |lineage |repair )?bug " "")
+file(STRINGS planted_bugs.txt core_bugs REGEX "^(formation |revocation |keyspaces |identity |mirror |lineage |repair )?bug ")
+list(TRANSFORM core_bugs REPLACE "^(formation |revocation |keyspaces |identity |mirror |lineage |repair )?bug " "")
 file(STRINGS mutants.cpp storage_bugs REGEX "^ +{\"")
 list(TRANSFORM storage_bugs REPLACE "^ +{\"([^\"]+)\".*" "\\1")
 foreach(bug ${core_bugs} ${storage_bugs})

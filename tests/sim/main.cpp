@@ -3,7 +3,8 @@
 // always run first, followed by the requested number.
 //
 //   sim_test [--seeds N] [--first SEED] [--seed SEED] [--trace]
-//            [--formation | --revocation | --keyspaces | --mirror | --lineage | --repair]
+//            [--formation | --revocation | --keyspaces | --identity | --mirror | --lineage |
+//            --repair]
 //
 // KVS_SIM_SEEDS sets the number of seeds, KVS_SIM_FIRST where they begin.  --seed runs one alone.
 // --formation: only cluster formation.  --revocation: changes of the access rules under load.
@@ -67,7 +68,8 @@ struct Arguments {
       if (name == "--trace") {
         trace = true;
       } else if (name == "--formation" || name == "--revocation" || name == "--keyspaces" ||
-                 name == "--mirror" || name == "--lineage" || name == "--repair") {
+                 name == "--identity" || name == "--mirror" || name == "--lineage" ||
+                 name == "--repair") {
         scenario = name;
       } else if (i + 1 < argc && name == "--seeds") {
         seeds = std::strtoull(argv[++i], nullptr, 10);
@@ -116,6 +118,7 @@ void run_seed(uint64_t seed, const Arguments& arguments, Totals* totals) {
   const RunResult result = arguments.scenario.empty()            ? run(options)
                            : arguments.scenario == "--formation" ? run_formation(options)
                            : arguments.scenario == "--keyspaces" ? run_keyspaces(options)
+                           : arguments.scenario == "--identity"  ? run_identity(options)
                            : arguments.scenario == "--mirror"    ? run_mirror(options)
                            : arguments.scenario == "--lineage"   ? run_lineage(options)
                            : arguments.scenario == "--repair"    ? run_repair(options)
@@ -173,7 +176,7 @@ int main(int argc, char** argv) {
   if (!arguments.good) {
     std::fprintf(stderr,
                  "usage: %s [--seeds N] [--first SEED] [--seed SEED] [--trace] [--formation | "
-                 "--revocation | --keyspaces | --mirror | --lineage | --repair]\n",
+                 "--revocation | --keyspaces | --identity | --mirror | --lineage | --repair]\n",
                  argv[0]);
     return 2;
   }

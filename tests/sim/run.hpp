@@ -38,6 +38,8 @@ RunResult run_formation(const RunOptions& options);
 RunResult run_revocation(const RunOptions& options);
 // Simulates several Raft groups on the same nodes, and changes of their catalog.
 RunResult run_keyspaces(const RunOptions& options);
+// Simulates cluster users in several keyspaces.
+RunResult run_identity(const RunOptions& options);
 // Simulates damaged replicas and lost quorums.
 RunResult run_repair(const RunOptions& options);
 // Simulates a primary and its standby, and changes of their roles (mirror/README.md).

@@ -46,6 +46,7 @@ std::optional<auth::Role> common_part(const auth::Role& then, const auth::Role& 
   if (then.number != later.number) return std::nullopt;
   auth::Role role = later;
   role.capabilities &= then.capabilities;
+  role.is_cluster_wide = role.is_cluster_wide && then.is_cluster_wide;
   role.permissions.clear();
   for (const auth::Permission& old : then.permissions) {
     const bool is_kept = std::ranges::count(later.permissions, old) != 0;
@@ -64,6 +65,11 @@ std::optional<auth::User> common_part(const auth::User& then, const auth::User& 
   auth::User user = later;
   std::erase_if(user.roles, [&](auto role) { return std::ranges::count(then.roles, role) == 0; });
   return user;
+}
+
+std::optional<auth::Grant> common_part(const auth::Grant& then, const auth::Grant& later) {
+  const std::optional<auth::User> user = common_part(auth::User(then), auth::User(later));
+  return user ? std::optional(auth::Grant{*user}) : std::nullopt;
 }
 
 std::optional<auth::ServiceKey> common_part(const auth::ServiceKey& then,
@@ -113,6 +119,8 @@ Status AccessRules::set(Bytes key, Bytes value) {
   if (key.starts_with(auth::kRolePrefix)) return set_record(&roles, key, value, auth::decode_role);
   if (key.starts_with(auth::kServiceKeyPrefix))
     return set_record(&keys, key, value, auth::decode_service_key);
+  if (key.starts_with(auth::kGrantPrefix))
+    return set_record(&grants, key, value, auth::decode_grant);
   if (key != auth::kSettingsKey) return Status();
   const Result<auth::Settings> decoded = auth::decode_settings(value);
   if (!decoded) return decoded.status();
@@ -131,7 +139,10 @@ Status AccessRules::apply(const kv::SystemEvent& event) {
 
 AccessRules AccessRules::with_changes(const AccessRules& before, const AccessRules& after) const {
   AccessRules changed = *this;
-  if (after.settings.mode != before.settings.mode) changed.settings.mode = after.settings.mode;
+  if (after.settings.mode != before.settings.mode) {
+    changed.settings.mode = after.settings.mode;
+    changed.settings.is_unified = after.settings.is_unified;
+  }
   const auto update = [&](auto AccessRules::*kind) {
     for (const auto& [key, record] : before.*kind) {
       const auto now = (after.*kind).find(key);
@@ -145,19 +156,23 @@ AccessRules AccessRules::with_changes(const AccessRules& before, const AccessRul
   update(&AccessRules::users);
   update(&AccessRules::roles);
   update(&AccessRules::keys);
+  update(&AccessRules::grants);
   return changed;
 }
 
 std::vector<kv::SystemEvent> revocations(const AccessRules& then, const AccessRules& later) {
   AccessRules wanted{then.settings, common_records(then.users, later.users),
-                     common_records(then.roles, later.roles),
-                     common_records(then.keys, later.keys)};
+                     common_records(then.roles, later.roles), common_records(then.keys, later.keys),
+                     common_records(then.grants, later.grants)};
   const auth::Mode mode = std::max(then.settings.mode, later.settings.mode);
   if (mode == auth::Mode::kOn) provide_root(later.settings.mode == mode ? later : then, &wanted);
   std::vector<auth::Record> changes;
   append_differences(then.keys, wanted.keys, &changes);
   append_differences(then.roles, wanted.roles, &changes);
+  append_differences(then.grants, wanted.grants, &changes);
   append_differences(then.users, wanted.users, &changes);
+  // The later root may have no password here, because it logs in as a cluster user.
+  const bool is_unified = (later.settings.mode == mode ? later : then).settings.is_unified;
   if (changes.empty() && mode == then.settings.mode) return {};
 
   std::vector<kv::SystemEvent> events(1);
@@ -172,10 +187,14 @@ std::vector<kv::SystemEvent> revocations(const AccessRules& then, const AccessRu
   }
   auth::Settings settings = then.settings;
   settings.next_number = std::max(settings.next_number, later.settings.next_number);
-  if (settings.secret.empty()) settings.secret = later.settings.secret;
+  if (settings.secret.find_first_not_of('\0') == Bytes::npos)
+    settings.secret = later.settings.secret;
   for (kv::SystemEvent& event : events) {
     settings.revision++;
-    if (&event == &events.back()) settings.mode = mode;
+    if (&event == &events.back()) {
+      settings.mode = mode;
+      settings.is_unified = is_unified;
+    }
     event.add(auth::kSettingsKey, auth::encode(settings).second);
   }
   return events;

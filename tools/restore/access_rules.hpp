@@ -24,6 +24,7 @@ struct AccessRules {
   std::map<std::string, kv::auth::User> users;
   std::map<std::string, kv::auth::Role> roles;
   std::map<std::string, kv::auth::ServiceKey> keys;
+  std::map<std::string, kv::auth::Grant> grants = {};
 };
 
 // Returns the events that reduce `then` to the access that `later` grants too.  The result has the

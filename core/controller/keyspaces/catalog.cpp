@@ -24,12 +24,14 @@ enum KeyspaceFlags : uint8_t {
   kHasWanted = 4,
   kGrows = 8,
   kIsPinned = 16,
-  kAllKeyspaceFlags = 31
+  kHasRulesRevision = 32,
+  kAllKeyspaceFlags = 63
 };
 
 // Returns the oldest format that can hold it.
 uint8_t format_of(const Catalog& catalog) {
-  if (std::ranges::any_of(catalog.keyspaces, [](const Keyspace& k) { return k.wanted != 0; }))
+  if (std::ranges::any_of(catalog.keyspaces,
+                          [](const Keyspace& k) { return k.wanted != 0 || k.rules_revision != 0; }))
     return kCatalogFormatWithWantedReplicas;
   if (std::ranges::any_of(catalog.keyspaces, &kv::StoreQuota::stays_empty, &Keyspace::quota))
     return kCatalogFormatWithDeletions;
@@ -52,6 +54,7 @@ void encode_keyspace(const Keyspace& keyspace, Encoder* e) {
   e->u8(static_cast<uint8_t>((keyspace.is_restored ? kIsRestored : 0) |
                              (quota.stays_empty ? kStaysEmpty : 0) |
                              (keyspace.wanted != 0 ? kHasWanted : 0) |
+                             (keyspace.rules_revision != 0 ? kHasRulesRevision : 0) |
                              (keyspace.grows ? kGrows : 0) | (keyspace.is_pinned ? kIsPinned : 0)));
   if (keyspace.wanted != 0) e->u8(static_cast<uint8_t>(keyspace.wanted));
   for (const uint64_t number : {quota.version, quota.keys_max, quota.bytes_max}) e->varint(number);
@@ -62,6 +65,7 @@ void encode_keyspace(const Keyspace& keyspace, Encoder* e) {
   }
   e->u8(static_cast<uint8_t>(keyspace.auth_mode));
   e->bytes(keyspace.root_password_hash);
+  if (keyspace.rules_revision != 0) e->varint(keyspace.rules_revision);
 }
 
 ReplicaInfo decode_replica(Decoder* d) {
@@ -87,7 +91,7 @@ Keyspace decode_keyspace(Decoder* d) {
   keyspace.is_restored = (flags & kIsRestored) != 0;
   keyspace.grows = (flags & kGrows) != 0;
   keyspace.is_pinned = (flags & kIsPinned) != 0;
-  if (flags >= kHasWanted) {
+  if ((flags & (kHasWanted | kGrows | kIsPinned)) != 0) {
     keyspace.wanted = d->u8();
     if ((flags & kHasWanted) == 0 || keyspace.wanted == 0 ||
         keyspace.wanted > Keyspace::kReplicasMax)
@@ -99,6 +103,7 @@ Keyspace decode_keyspace(Decoder* d) {
   if (has_history > 1 || flags > kAllKeyspaceFlags) d->fail();
   keyspace.auth_mode = static_cast<kv::auth::Mode>(d->u8());
   keyspace.root_password_hash = d->bytes();
+  if ((flags & kHasRulesRevision) != 0 && (keyspace.rules_revision = d->varint()) == 0) d->fail();
   if (!validate_keyspace_name(keyspace.name).ok() || keyspace.cluster == wire::ClusterId{} ||
       keyspace.staying() == 0 || keyspace.founders.voter_count() == 0 ||
       keyspace.auth_mode > kv::auth::Mode::kOn)

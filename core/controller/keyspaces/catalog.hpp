@@ -49,9 +49,11 @@ struct Keyspace {
   bool is_restored = false;              // its only founder starts from a backup instead
   kv::StoreQuota quota{.version = 1};    // the leader copies it into the log of the group
   std::optional<HistoryLimits> history;  // none: as configured for `default`
-  // What the first access rules inherit from `default`.
+  // What the first access rules inherit from `default`.  From kv::kIdentityLevel, there is no hash.
   kv::auth::Mode auth_mode = kv::auth::Mode::kOff;
   std::string root_password_hash;
+  // From that level: the revision of those rules when its group began.  It takes no older users.
+  uint64_t rules_revision = 0;
 
   // These return null if there is no such replica.
   const ReplicaInfo* find(raft::NodeId replica) const;
@@ -61,6 +63,8 @@ struct Keyspace {
   raft::NodeId node_of(raft::NodeId replica) const;
   const ReplicaInfo& preferred_leader() const;
   size_t staying() const;
+  // Returns true if the cluster was secured and had its cluster users when the group began.
+  bool is_born_unified() const { return auth_mode != kv::auth::Mode::kOff && rules_revision != 0; }
   // Returns how many replicas it should have while this many nodes may get one.
   size_t wanted_among(size_t nodes) const;
   // Begins or abandons its deletion on the condition that it is empty.

@@ -27,6 +27,9 @@ class Survey {
 
   // Returns true if all of them have a catalog of at least this version.
   bool all_know(uint64_t version) const;
+  // Returns true if all of them, and the leaders of all keyspaces, have this revision of the access
+  // rules of `default`.
+  bool all_follow(const Catalog& catalog, uint64_t rules_revision) const;
   // Returns the members that could keep the keyspace serving among themselves, because `later`
   // lacks their response with a catalog of `version`.  Empty if they cannot be a majority.
   std::vector<std::string> unaware_majority(const Keyspace& keyspace, const Membership& members,
@@ -109,6 +112,7 @@ class Survey {
   std::map<raft::NodeId, uint64_t> versions_;    // by node
   std::map<raft::NodeId, uint64_t> room_bytes_;  // by node
   std::map<raft::NodeId, Replica> replicas_;
+  uint64_t oldest_rules_revision_ = UINT64_MAX;
   std::map<raft::NodeId, std::string> backup_nodes_;  // with its settings; old versions send none
 };
 

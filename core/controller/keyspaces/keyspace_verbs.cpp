@@ -20,12 +20,21 @@ namespace {
 
 constexpr uint64_t kAutomaticChangeMs = 2'000;
 
+// Returns 0 below kIdentityLevel.
+uint64_t cluster_rules_revision(const Context& ctx) {
+  const AppliedReport& applied = ctx.applied();
+  const bool has_identity = applied.rules != nullptr && applied.feature_level >= kv::kIdentityLevel;
+  return has_identity ? applied.rules->revision() : 0;
+}
+
 // A new or restored keyspace is as protected as `default`.
 Status inherit_access(const Context& ctx, Keyspace* keyspace) {
   const kv::auth::RulesPtr& rules = ctx.applied().rules;
   keyspace->auth_mode = rules != nullptr ? rules->mode() : kv::auth::Mode::kOff;
   keyspace->root_password_hash.clear();
-  if (keyspace->auth_mode == kv::auth::Mode::kOff) return Status();
+  keyspace->rules_revision = cluster_rules_revision(ctx);
+  // During a rolling upgrade, there are no cluster users yet, and root's password is copied.
+  if (keyspace->auth_mode == kv::auth::Mode::kOff || keyspace->rules_revision != 0) return Status();
   if (const kv::auth::User* root = rules->user(kv::auth::kRootName))
     keyspace->root_password_hash = root->password_hash;
   if (!keyspace->root_password_hash.empty() || ctx.options().has_client_certificates)
@@ -241,6 +250,7 @@ void KeyspaceVerbs::start_recovery(ControlPtr control, const RecoveryRequest& re
     if (!survivors) return survivors.status();
     Keyspace& keyspace = **placement->find(request.name);
     if (Status s = restores ? inherit_access(ctx_, &keyspace) : Status(); !s.ok()) return s;
+    keyspace.rules_revision = cluster_rules_revision(ctx_);
     const size_t replicas_before = keyspace.wanted_among(0);
     placement->set_findings(found.findings(*catalog_, ctx_.membership()));
     Status status = placement->recover(request.name, ctx_.identity().cluster, survivors->replicas,
@@ -314,8 +324,19 @@ void KeyspaceVerbs::drop_removed(ControlPtr control) {
 }
 
 void KeyspaceVerbs::list(ControlPtr control) {
-  if (Status s = Arguments(control->json).finish(); !s.ok()) return control->fail(s);
-  survey(std::move(control), [this](ControlPtr call, const Survey& found) {
+  Arguments arguments(control->json);
+  const uint64_t revision = control->from_node ? arguments.number("rules_revision").value_or(0) : 0;
+  if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
+  const uint64_t until_ms = std::midpoint(ctx_.now_ms(), control->deadline_ms);
+  try_listing(std::move(control), {revision, until_ms});
+}
+
+void KeyspaceVerbs::try_listing(ControlPtr control, const Listing& listing) {
+  survey(std::move(control), [=, this](ControlPtr call, const Survey& found) {
+    if (!found.all_follow(*catalog_, listing.rules_revision) && ctx_.now_ms() < listing.until_ms) {
+      listings_.emplace(held_.hold(std::move(call)), listing);
+      return;
+    }
     call->finish(Code::kOk, {}, text_of(found.describe_all(ctx_, *catalog_)));
   });
 }
@@ -429,6 +450,9 @@ void KeyspaceVerbs::tick() {
   }
   for (const auto& [number, deletion] : std::exchange(deletions_, {})) {
     if (ControlPtr call = held_.take(number)) try_deletion(std::move(call), deletion);
+  }
+  for (const auto& [number, listing] : std::exchange(listings_, {})) {
+    if (ControlPtr call = held_.take(number)) try_listing(std::move(call), listing);
   }
 }
 

@@ -76,7 +76,14 @@ class KeyspaceVerbs {
     bool if_empty;
     uint64_t patient_until_ms;  // until then, it waits for members that do not respond
   };
+  // A node's own keyspace.list, which waits until the keyspaces have followed a change of the
+  // rules.
+  struct Listing {
+    uint64_t rules_revision;
+    uint64_t until_ms;
+  };
 
+  void try_listing(ControlPtr control, const Listing& listing);
   void change(ControlPtr control, Edit edit, Changed changed);
   void propose(ControlPtr control, const Edit& edit, const Changed& changed);
   // Takes a survey first, so that it starts no move that can never end.
@@ -101,6 +108,7 @@ class KeyspaceVerbs {
 
   std::vector<Wait> waits_;                 // between two surveys
   std::map<uint64_t, Deletion> deletions_;  // likewise, for try_deletion(); by number in held_
+  std::map<uint64_t, Listing> listings_;    // likewise, for try_listing()
 };
 
 }  // namespace kvstore::node

@@ -35,6 +35,19 @@ const char* auth_mode_of(const AppliedReport& applied) {
   return auth::mode_name(applied.rules != nullptr ? applied.rules->mode() : kv::auth::Mode::kOff);
 }
 
+std::string exposure_of(const Keyspace& keyspace, const ReplicaProgress& progress,
+                        const AppliedReport& home) {
+  // Any other keyspace is about to be closed.
+  const bool stays_open = home.rules != nullptr && home.rules->mode() == kv::auth::Mode::kOn &&
+                          !home.rules->is_unified() && !progress.is_unified &&
+                          progress.directory_version != 0 && progress.auth != "on";
+  if (!stays_open) return "";
+  return fmt::format(
+      "'{}' is open to anyone, unlike 'default': give its clients credentials, and run "
+      "'kvstore-client auth unify'",
+      keyspace.name);
+}
+
 void LocalReplicas::tick(uint64_t now_ms, FunctionRef<void(ControlPtr)> submit) {
   if (replicas_.empty() || now_ms < next_report_ms_) return;
   next_report_ms_ = now_ms + kRemovalReportMs;
@@ -87,17 +100,21 @@ void LocalReplicas::describe(ControlPtr control, uint64_t token) const {
         {"wants_repair", loss == Loss::kRepairable},
         {"dispute", progress.dispute},
         {"quota_version", progress.quota_version},
+        {"directory_version", progress.directory_version},
+        {"is_unified", progress.is_unified},
         {"voters", view ? view->voters : std::vector<std::string>()},
         {"problem", problem}};
   }
   const std::string sought = Arguments(control->json).text("backup_of").value_or("");
   const std::string backup =
       find_backup_ && sdk::is_keyspace_name(sought) ? find_backup_(sought) : "";
+  const kv::auth::RulesPtr& rules = ctx_.applied().rules;
   control->finish(Code::kOk, {},
                   text_of(nlohmann::json{{"version", catalog_->version},
                                          {"has_backup", !backup.empty()},
                                          {"backup_settings", backup},
                                          {"applied_index", ctx_.applied().index.value},
+                                         {"rules_revision", rules ? rules->revision() : 0},
                                          {"token", token},
                                          {"room_bytes", reserve_.room_bytes()},
                                          {"removed", removed()},
@@ -130,6 +147,9 @@ std::string LocalReplicas::problem() const {
       problems.push_back(fmt::format("'{}' has no leader", keyspace->name));
     } else if (const std::string lack = shortage_of(*keyspace, eligible_hosts); !lack.empty()) {
       problems.push_back(fmt::format("'{}' {}", keyspace->name, lack));
+    } else if (std::string open = exposure_of(*keyspace, local.progress, ctx_.applied());
+               !open.empty()) {
+      problems.push_back(std::move(open));
     }
   }
   return fmt::format("{}", fmt::join(problems, "; "));

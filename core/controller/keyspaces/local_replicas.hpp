@@ -32,18 +32,24 @@ struct ReplicaProgress {
   uint64_t applied_index = 0;
   uint64_t received_bytes = 0;  // of the latest snapshot
   std::string auth = "off";
-  uint64_t backup_time_ms = 0;                 // see Context
-  uint64_t copy_bytes = 0;                     // an estimate of the disk space that a copy needs
-  raft::LogId last = {};                       // of its log
-  bool is_primary = true;                      // not a standby, and not fenced
-  std::string dispute = {};                    // Integrity::worst()
-  uint64_t quota_version = 0;                  // as applied
+  uint64_t backup_time_ms = 0;     // see Context
+  uint64_t copy_bytes = 0;         // an estimate of the disk space that a copy needs
+  raft::LogId last = {};           // of its log
+  bool is_primary = true;          // not a standby, and not fenced
+  std::string dispute = {};        // Integrity::worst()
+  uint64_t quota_version = 0;      // as applied
+  uint64_t directory_version = 0;  // likewise
+  bool is_unified = false;
   std::string alarms = {}, one_way_link = {};  // see Health
   bool operator==(const ReplicaProgress&) const = default;
 };
 
 // Returns "off", "observe" or "on".
 const char* auth_mode_of(const AppliedReport& applied);
+
+// Returns the problem of a keyspace that is open although `default` is not, or "".
+std::string exposure_of(const Keyspace& keyspace, const ReplicaProgress& progress,
+                        const AppliedReport& home);
 
 // Why a replica cannot run.
 enum class Loss : uint8_t { kMissing, kDamaged, kRepairable };

@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "controller/keyspaces/catalog.hpp"
+#include "kv/auth/rules.hpp"
 #include "node/identity.hpp"
 
 namespace kvstore::node {
@@ -21,6 +22,7 @@ struct Topology {
   CatalogPtr catalog;  // never null.  After a restart, it may be older than one seen before
   Identity self;       // its version_min is the feature level of `default`
   std::map<raft::NodeId, Peer> peers;
+  kv::auth::RulesPtr rules = nullptr;  // like the catalog, but null until they are known
 };
 using TopologyPtr = std::shared_ptr<const Topology>;
 

@@ -39,6 +39,7 @@ class TopologyPublisher {
   uint64_t events_ = 0;
   uint64_t catalog_version_ = 0;  // as published
   uint32_t level_ = 0;            // likewise
+  kv::auth::RulesPtr rules_;      // likewise
   bool is_stale_ = true;
 };
 

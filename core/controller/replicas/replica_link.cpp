@@ -42,7 +42,7 @@ void ReplicaLink::prepare(Start* start) const {
 void ReplicaLink::attach(Node* node) {
   node_ = node;
   supervisor_ = &node->supervise<ReplicaSupervisor>();
-  supervisor_->follow(keyspace_, level());
+  supervisor_->follow(keyspace_, level(), topology_->rules);
   node_->parts().reserve.share_among(topology_->catalog->most_replicas_on_a_node());
   report_later();
 }
@@ -60,7 +60,7 @@ void ReplicaLink::on_topology(TopologyPtr topology) {
     version_ = topology_->catalog->version;
     node_->parts().reserve.share_among(topology_->catalog->most_replicas_on_a_node());
   }
-  supervisor_->follow(keyspace_, level());
+  supervisor_->follow(keyspace_, level(), topology_->rules);
   if (node_->identity().api_addresses != topology_->self.api_addresses)
     node_->set_api_addresses(topology_->self.api_addresses);
   report();

@@ -18,9 +18,10 @@ ReplicaSupervisor::ReplicaSupervisor(Node* node) : node_(*node) {
   }
 }
 
-void ReplicaSupervisor::follow(const Keyspace& keyspace, uint32_t level) {
+void ReplicaSupervisor::follow(const Keyspace& keyspace, uint32_t level, kv::auth::RulesPtr home) {
   KVS_ASSERT(keyspace.cluster == group_.ctx.identity().cluster);
   keeper_.set_keyspace(keyspace);
+  directory_.set_home(std::move(home));
   node_.override_history_limits(keyspace.history);
   group_.ctx.mutable_identity().version_max = std::max(level, group_.ctx.applied().feature_level);
 }
@@ -28,6 +29,12 @@ void ReplicaSupervisor::follow(const Keyspace& keyspace, uint32_t level) {
 void ReplicaSupervisor::tick(uint64_t now_ms) {
   group_.dialer.tick();
   keeper_.tick(now_ms);
+  directory_.follow(keeper_.keyspace());
+}
+
+void ReplicaSupervisor::on_applied() {
+  keeper_.maybe_set_quota();
+  directory_.follow(keeper_.keyspace());
 }
 
 Supervisor::Advice ReplicaSupervisor::advice() const {
@@ -50,6 +57,8 @@ void ReplicaSupervisor::describe(nlohmann::ordered_json* status) const {
   (*status)["group"] = keeper_.keyspace().group;
   (*status)["keys"] = group_.ctx.applied().stored_keys;
   (*status)["bytes"] = group_.ctx.applied().stored_bytes;
+  (*status)["keys_max"] = keeper_.keyspace().quota.keys_max;
+  (*status)["bytes_max"] = keeper_.keyspace().quota.bytes_max;
 }
 
 }  // namespace kvstore::node

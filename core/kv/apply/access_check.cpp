@@ -15,6 +15,7 @@ bool is_housekeeping(const Command& command) {
   if (const auto* change = std::get_if<AlarmChange>(&command))
     return change->is_active && change->alarm.kind == Alarm::Kind::kNoSpace;
   return std::holds_alternative<SweepUploads>(command) ||
+         std::holds_alternative<auth::DirectoryChange>(command) ||
          std::holds_alternative<StoreQuota>(command) ||
          std::holds_alternative<Checkpoint>(command) || std::holds_alternative<RaiseLevel>(command);
 }
@@ -27,7 +28,7 @@ Status AccessCheck::run(const auth::Rules& rules, const DecodedCommand& decoded,
   // Only the leader makes it, and it has checked the keep-alive.
   if (std::holds_alternative<LeaseCheckpoint>(decoded.command)) return Status();
   if (decoded.caller.user == 0 && is_housekeeping(decoded.command)) return Status();
-  const Result<const auth::User*> user = rules.authenticate(decoded.caller);
+  const Result<auth::UserPtr> user = rules.authenticate(decoded.caller);
   *refusal = user ? check_command(rules, **user, decoded) : user.status();
   if (!refusal->ok() || rules.is_root(**user)) return Status();
   uint64_t visits = 0;
@@ -41,8 +42,8 @@ Status AccessCheck::run(const auth::Rules& rules, const DecodedCommand& decoded,
 Status AccessCheck::check_command(const auth::Rules& rules, const auth::User& user,
                                   const DecodedCommand& decoded) const {
   const Command& command = decoded.command;
-  // The node that received the request has checked it against the rules of this revision.
-  const bool is_checked = decoded.caller.rules_revision == rules.revision();
+  // The node that received the request has checked it against these rules.
+  const bool is_checked = decoded.caller.rules_stamp == rules.stamp();
   if (const auto* txn = std::get_if<Txn>(&command)) {
     const Status status = is_checked ? Status() : rules.check_txn(user, *txn);
     return status.ok() ? check_references(rules, user, *txn) : status;

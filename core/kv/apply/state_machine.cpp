@@ -14,6 +14,7 @@
 #include "kv/apply/requests.hpp"
 #include "kv/apply/txn_executor.hpp"
 #include "kv/apply/uploads.hpp"
+#include "kv/auth/directory.hpp"
 #include "kv/commands/command_codec.hpp"
 #include "kv/mirror/standby.hpp"
 #include "kv/read/reader.hpp"
@@ -61,8 +62,8 @@ Origin origin_of(const DecodedCommand& decoded) {
 }
 
 // Root has no share, and neither has anyone while auth is not on.
-Leases::Holder holder_of(const auth::Rules& rules, const Requests::Sender& sender) {
-  const auth::User* user = sender.auth_on ? rules.user(sender.user) : nullptr;
+Leases::Holder holder_of(const auth::Rules& rules, const auth::Caller& caller) {
+  const auth::UserPtr user = rules.mode() == auth::Mode::kOn ? rules.user_of(caller) : nullptr;
   if (user == nullptr || rules.is_root(*user)) return {};
   return {user->number, rules.is_writer(*user)};
 }
@@ -71,7 +72,9 @@ Leases::Holder holder_of(const auth::Rules& rules, const Requests::Sender& sende
 Bytes event_prefix_of(const Command& command) {
   if (std::holds_alternative<LeaseGrant>(command) || std::holds_alternative<LeaseEnd>(command))
     return kLeasePrefix;
-  if (std::holds_alternative<auth::Change>(command)) return auth::kPrefix;
+  if (std::holds_alternative<auth::Change>(command) ||
+      std::holds_alternative<auth::DirectoryChange>(command))
+    return auth::kPrefix;
   return std::holds_alternative<NamespaceChange>(command) ? kNamespacePrefix : Bytes();
 }
 
@@ -110,6 +113,10 @@ struct StateMachine::Impl {
   Status run_txn(const Txn& txn, const Requests::Sender& sender, size_t first_slot,
                  CommandResult* result);
   Status change_rules(const auth::Change& change);
+  Status change_directory(const auth::DirectoryChange& change);
+  void write_records(Bytes prefix, const std::vector<auth::Record>& puts,
+                     const std::vector<std::string>& deletes);
+  void adopt_rules(auth::RulesPtr next);
   Status change_catalog(CatalogChange* change);
   void change_alarm(const AlarmChange& change, CommandResult* result);
   void set_rules(auth::RulesPtr next);
@@ -273,12 +280,35 @@ Status StateMachine::Impl::run_txn(const Txn& txn, const Requests::Sender& sende
 Status StateMachine::Impl::change_rules(const auth::Change& change) {
   Result<auth::RulesPtr> next = rules->with(change);
   if (!next) return next.status();
-  for (const auto& [key, value] : change.puts)
-    batch.ops().push_back({WriteOp::Kind::kPut, kTableSystem, key, value});
-  for (const std::string& key : change.deletes)
-    batch.ops().push_back({WriteOp::Kind::kDelete, kTableSystem, key, {}});
-  set_rules(std::move(*next));
+  write_records("", change.puts, change.deletes);
+  adopt_rules(std::move(*next));
   return Status();
+}
+
+// Returns the outcome of the command.
+Status StateMachine::Impl::change_directory(const auth::DirectoryChange& change) {
+  Result<auth::RulesPtr> next = rules->with_directory(change);
+  if (!next) return next.status();
+  write_records(auth::kDirectoryPrefix, change.puts, change.deletes);
+  write_records("", {auth::encode(change.state)}, {});
+  if (change.rules) write_records("", change.rules->puts, change.rules->deletes);
+  adopt_rules(std::move(*next));
+  return Status();
+}
+
+void StateMachine::Impl::write_records(Bytes prefix, const std::vector<auth::Record>& puts,
+                                       const std::vector<std::string>& deletes) {
+  for (const auto& [key, value] : puts)
+    batch.ops().push_back({WriteOp::Kind::kPut, kTableSystem, std::string(prefix) + key, value});
+  for (const std::string& key : deletes)
+    batch.ops().push_back({WriteOp::Kind::kDelete, kTableSystem, std::string(prefix) + key, {}});
+}
+
+void StateMachine::Impl::adopt_rules(auth::RulesPtr next) {
+  // Results are stored by user, so a retry under the same name would not find that of its request.
+  if (standby.state()->is_primary() && auth::changes_meaning_of_names(*rules, *next))
+    requests.drop_up_to(batch.machine().revision, &batch.ops());
+  set_rules(std::move(next));
 }
 
 // Returns the outcome of the command.
@@ -315,7 +345,7 @@ void StateMachine::Impl::change_alarm(const AlarmChange& change, CommandResult* 
 void StateMachine::Impl::set_rules(auth::RulesPtr next) {
   rules = std::move(next);
   owner.rules_.store(rules);
-  owner.rules_revision_.store(rules->revision());
+  owner.rules_stamp_.store(rules->stamp());
 }
 
 Status StateMachine::Impl::check_supported(const char* what, uint32_t level) const {
@@ -347,7 +377,7 @@ Status StateMachine::Impl::execute(size_t i, const LogEntry& entry, uint64_t now
   MachineRecord& machine = batch.machine();
   Command& command = p.decoded.command;
   txns.set_origin(batch.feature_level() >= kOriginLevel ? origin_of(p.decoded) : Origin());
-  leases.set_holder(batch.feature_level() >= kSharesLevel ? holder_of(*rules, sender)
+  leases.set_holder(batch.feature_level() >= kSharesLevel ? holder_of(*rules, p.decoded.caller)
                                                           : Leases::Holder());
   if (auto* txn = std::get_if<Txn>(&command)) {
     if (Status s = run_txn(*txn, sender, p.first_slot, result); !s.ok()) return s;
@@ -378,6 +408,8 @@ Status StateMachine::Impl::execute(size_t i, const LogEntry& entry, uint64_t now
     bump_revision(bump->revision, &machine, result);
   } else if (auto* change = std::get_if<auth::Change>(&command)) {
     result->set_status(change_rules(*change));
+  } else if (auto* directory = std::get_if<auth::DirectoryChange>(&command)) {
+    result->set_status(change_directory(*directory));
   } else if (auto* quota = std::get_if<NamespaceChange>(&command)) {
     if (Status s = namespaces.run(*quota, result); !s.ok()) return s;
   } else if (auto* keyspaces = std::get_if<CatalogChange>(&command)) {
@@ -389,7 +421,7 @@ Status StateMachine::Impl::execute(size_t i, const LogEntry& entry, uint64_t now
         *step, {entry.term, entry.index, now_ms, p.decoded.unix_time_ms, step->session_secret},
         result);
   } else {
-    static_assert(std::variant_size_v<Command> == 17);  // Checkpoint: nothing to do
+    static_assert(std::variant_size_v<Command> == 18);  // Checkpoint: nothing to do
   }
   if (const Bytes prefix = event_prefix_of(command);
       !prefix.empty() && batch.feature_level() >= kMirrorLevel)
@@ -516,12 +548,16 @@ LeaseChanges StateMachine::take_lease_changes() {
 
 Status StateMachine::refresh_rules(View* view, auth::RulesPtr* known) const {
   const bool replacing = replacing_.load();
-  if (*known == nullptr || (*known)->revision() < rules_revision()) *known = rules();
+  if (*known == nullptr || (*known)->stamp() < rules_stamp()) *known = rules();
   if (!replacing) return Status();
-  // Loading all rules is slow, so look at their revision first.
+  // Loading all rules is slow, so look at their stamp first.
   const Result<auth::Settings> settings =
       read_system(*view, auth::kSettingsKey, auth::decode_settings);
-  if (!settings || settings->revision <= (*known)->revision()) return settings.status();
+  if (!settings) return settings.status();
+  const Result<auth::DirectoryState> directory =
+      read_system(*view, auth::kDirectoryStateKey, auth::decode_directory_state);
+  if (!directory || settings->revision + directory->changes <= (*known)->stamp())
+    return directory.status();
   Result<auth::RulesPtr> stored = auth::Rules::load(view);
   if (stored) *known = *stored;
   return stored.status();
@@ -545,6 +581,7 @@ void StateMachine::publish() {
   progress_.revision = machine.revision;
   progress_.activity = impl_->batch.activity();
   progress_.alarms = impl_->alarms;
+  has_catalog_.store(impl_->catalog->version != 0);
   if (mirror()->version != 0) {
     role_.store(mirror());
     has_role_.store(true);

@@ -79,6 +79,8 @@ class StateMachine {
   uint64_t oldest_watchable() const { return oldest_watchable_.load(std::memory_order_acquire); }
   // The feature level of the cluster; never decreases.
   uint32_t feature_level() const { return feature_level_.load(std::memory_order_acquire); }
+  // Returns true if the cluster has ever had another keyspace.  Published before the applied index.
+  bool has_catalog() const { return has_catalog_.load(); }
   // mirror(), or null if the store has never had another role.  Published before the applied index.
   std::shared_ptr<const MirrorState> role() const {
     return has_role_.load() ? role_.load() : nullptr;
@@ -87,9 +89,9 @@ class StateMachine {
   // The access rules; never null.  A change is published before anything that follows it in the log
   // is written, and so before the applied index and the revision.
   auth::RulesPtr rules() const { return rules_.load(); }
-  // The revision of rules(), which is cheaper to read.  It never decreases, and is published after
+  // The stamp of rules(), which is cheaper to read.  It never decreases, and is published after
   // the rules.
-  uint64_t rules_revision() const { return rules_revision_.load(); }
+  uint64_t rules_stamp() const { return rules_stamp_.load(); }
   // Makes *rules, which may be null, at least as new as the data in `view`.  This also holds during
   // a snapshot install, when the store is ahead of rules().
   Status refresh_rules(View* view, auth::RulesPtr* rules) const;
@@ -109,9 +111,10 @@ class StateMachine {
   std::atomic<uint64_t> oldest_watchable_{1};
   std::atomic<uint32_t> feature_level_{kFeatureLevelMin};
   SharedValue<auth::Rules> rules_;
-  std::atomic<uint64_t> rules_revision_{0};
+  std::atomic<uint64_t> rules_stamp_{0};
   SharedValue<MirrorState> role_;
   std::atomic<bool> has_role_{false};
+  std::atomic<bool> has_catalog_{false};
   std::atomic<bool> replacing_{false};
 };
 

@@ -7,17 +7,24 @@ namespace kvstore::kv::auth {
 namespace {
 
 constexpr uint8_t kFormat = 1;
-constexpr uint8_t kKeyWithMakerFormat = 2;
+// Sets the flag of its kind of record, or has further fields at the end.
+constexpr uint8_t kLongFormat = 2;
 
 // Returns a record with its key and the format byte.
-Record begin_record(Bytes prefix, Bytes name, uint8_t format = kFormat) {
-  return {std::string(prefix).append(name), std::string(1, static_cast<char>(format))};
+Record begin_record(Bytes prefix, Bytes name, bool is_long = false) {
+  return {std::string(prefix).append(name),
+          std::string(1, static_cast<char>(is_long ? kLongFormat : kFormat))};
+}
+
+bool is_long_record(Bytes value) {
+  return Decoder(value).u8() == kLongFormat;
 }
 
 // Returns a decoder that is positioned after the format byte.
-Decoder open_record(Bytes value, uint8_t format = kFormat) {
+Decoder open_record(Bytes value) {
   Decoder d(value);
-  if (d.u8() != format || value.size() > kRecordBytesMax) d.fail();
+  const uint8_t format = d.u8();
+  if ((format != kFormat && format != kLongFormat) || value.size() > kRecordBytesMax) d.fail();
   return d;
 }
 
@@ -40,32 +47,70 @@ Permission decode_permission(Decoder* d) {
   return p;
 }
 
-}  // namespace
-
-Record encode(const Settings& settings) {
-  Record record = begin_record(kSettingsKey, "");
-  Encoder e(&record.second);
-  e.u8(static_cast<uint8_t>(settings.mode));
-  e.varint(settings.revision);
-  e.varint(settings.next_number);
-  e.raw(settings.secret);
-  e.bytes(settings.session_secret);
-  return record;
-}
-
-Record encode(const User& user) {
-  Record record = begin_record(kUserPrefix, user.name);
+Record encode_user(Bytes prefix, const User& user) {
+  Record record = begin_record(prefix, user.name, !user.issuer.empty());
   Encoder e(&record.second);
   e.varint(user.number);
   e.u32(user.generation);
   e.bytes(user.password_hash);
   e.varint(user.roles.size());
   for (const uint64_t role : user.roles) e.varint(role);
+  if (user.issuer.empty()) return record;
+  e.bytes(user.issuer);
+  e.varint(user.claims.size());
+  for (const auto& [name, value] : user.claims) {
+    e.bytes(name);
+    e.bytes(value);
+  }
   return record;
 }
 
+Result<User> decode_user_below(Bytes prefix, Bytes key, Bytes value) {
+  Decoder d = open_record(value);
+  User user;
+  user.name = name_after(prefix, key, &d);
+  user.number = d.varint();
+  user.generation = d.u32();
+  user.password_hash = d.bytes();
+  user.roles.resize(d.count());
+  for (uint64_t& role : user.roles) role = d.varint();
+  if (is_long_record(value)) {
+    user.issuer = d.bytes();
+    for (uint64_t n = d.count(); n != 0 && d.ok(); n--) {
+      const Bytes name = d.bytes();
+      user.claims.emplace_back(name, d.bytes());
+    }
+    // Without a claim, every token of the issuer would match.
+    if (user.issuer.empty() || user.claims.empty()) d.fail();
+  }
+  if (!d.done() || user.number == 0 || user.generation == 0 || user.roles.size() > kUserRolesMax)
+    return corrupt("the record of a user is malformed");
+  return user;
+}
+
+}  // namespace
+
+Record encode(const Settings& settings) {
+  Record record = begin_record(kSettingsKey, "", settings.is_unified);
+  Encoder e(&record.second);
+  e.u8(static_cast<uint8_t>(settings.mode));
+  e.varint(settings.revision);
+  e.varint(settings.next_number);
+  e.raw(settings.secret.empty() ? std::string(kSecretBytes, '\0') : settings.secret);
+  e.bytes(settings.session_secret);
+  return record;
+}
+
+Record encode(const User& user) {
+  return encode_user(kUserPrefix, user);
+}
+
+Record encode(const Grant& grant) {
+  return encode_user(kGrantPrefix, grant);
+}
+
 Record encode(const Role& role) {
-  Record record = begin_record(kRolePrefix, role.name);
+  Record record = begin_record(kRolePrefix, role.name, role.is_cluster_wide);
   Encoder e(&record.second);
   e.varint(role.number);
   e.u8(role.capabilities);
@@ -80,7 +125,7 @@ Record encode(const Role& role) {
 }
 
 Record encode(const ServiceKey& key) {
-  Record record = begin_record(kServiceKeyPrefix, "", key.maker ? kKeyWithMakerFormat : kFormat);
+  Record record = begin_record(kServiceKeyPrefix, "", key.maker.has_value());
   append_be64(&record.first, key.id);
   Encoder e(&record.second);
   e.varint(key.user);
@@ -91,6 +136,20 @@ Record encode(const ServiceKey& key) {
   return record;
 }
 
+Record encode(const DirectoryState& state) {
+  Record record = begin_record(kDirectoryStateKey, "");
+  Encoder e(&record.second);
+  e.varint(state.changes);
+  e.varint(state.version);
+  e.u8(static_cast<uint8_t>(state.mode));
+  e.varint(state.first_id);
+  return record;
+}
+
+bool is_of_identity_level(Bytes key, Bytes value) {
+  return key.starts_with(kGrantPrefix) || is_long_record(value);
+}
+
 Result<Settings> decode_settings(Bytes value) {
   Decoder d = open_record(value);
   Settings settings;
@@ -99,6 +158,7 @@ Result<Settings> decode_settings(Bytes value) {
   settings.next_number = d.varint();
   settings.secret = d.raw(kSecretBytes);
   settings.session_secret = d.bytes();
+  settings.is_unified = is_long_record(value);
   if (!settings.session_secret.empty() && settings.session_secret.size() != kSecretBytes) d.fail();
   if (!d.done() || mode > static_cast<uint8_t>(Mode::kOn) || settings.next_number == 0)
     return corrupt("the record of the auth settings is malformed");
@@ -114,17 +174,21 @@ Result<std::string> with_session_secret(Bytes value, Bytes session_secret) {
 }
 
 Result<User> decode_user(Bytes key, Bytes value) {
+  return decode_user_below(kUserPrefix, key, value);
+}
+
+Result<Grant> decode_grant(Bytes key, Bytes value) {
+  const Result<User> user = decode_user_below(kGrantPrefix, key, value);
+  if (!user) return user.status();
+  return Grant{*user};
+}
+
+Result<DirectoryState> decode_directory_state(Bytes value) {
   Decoder d = open_record(value);
-  User user;
-  user.name = name_after(kUserPrefix, key, &d);
-  user.number = d.varint();
-  user.generation = d.u32();
-  user.password_hash = d.bytes();
-  user.roles.resize(d.count());
-  for (uint64_t& role : user.roles) role = d.varint();
-  if (!d.done() || user.number == 0 || user.generation == 0 || user.roles.size() > kUserRolesMax)
-    return corrupt("the record of a user is malformed");
-  return user;
+  const DirectoryState state{d.varint(), d.varint(), static_cast<Mode>(d.u8()), d.varint()};
+  if (!d.done() || state.mode > Mode::kOn)
+    return corrupt("the record of the directory is malformed");
+  return state;
 }
 
 Result<Role> decode_role(Bytes key, Bytes value) {
@@ -133,6 +197,7 @@ Result<Role> decode_role(Bytes key, Bytes value) {
   role.name = name_after(kRolePrefix, key, &d);
   role.number = d.varint();
   role.capabilities = d.u8();
+  role.is_cluster_wide = is_long_record(value);
   const uint64_t count = d.count();
   if (count > kRolePermissionsMax) d.fail();
   for (uint64_t i = 0; i < count && d.ok(); ++i) role.permissions.push_back(decode_permission(&d));
@@ -143,8 +208,7 @@ Result<Role> decode_role(Bytes key, Bytes value) {
 }
 
 Result<ServiceKey> decode_service_key(Bytes key, Bytes value) {
-  const bool has_maker = Decoder(value).u8() == kKeyWithMakerFormat;
-  Decoder d = open_record(value, has_maker ? kKeyWithMakerFormat : kFormat);
+  Decoder d = open_record(value);
   const std::string id = name_after(kServiceKeyPrefix, key, &d);
   ServiceKey out;
   out.id = id.size() == sizeof(uint64_t) ? read_be64(id.data()) : 0;
@@ -152,7 +216,7 @@ Result<ServiceKey> decode_service_key(Bytes key, Bytes value) {
   out.sha256 = d.bytes();
   out.expires_ms = d.varint();
   out.label = d.bytes();
-  if (has_maker) out.maker = d.varint();
+  if (is_long_record(value)) out.maker = d.varint();
   if (!d.done() || out.id == 0 || out.user == 0)
     return corrupt("the record of a service key is malformed");
   return out;

@@ -18,6 +18,10 @@ inline constexpr Bytes kSettingsKey = "auth/state";
 inline constexpr Bytes kUserPrefix = "auth/user/";
 inline constexpr Bytes kRolePrefix = "auth/role/";
 inline constexpr Bytes kServiceKeyPrefix = "auth/key/";
+inline constexpr Bytes kGrantPrefix = "auth/grant/";
+// The directory has records of the same kinds below this prefix.  It does not travel with the data.
+inline constexpr Bytes kDirectoryPrefix = "directory/";
+inline constexpr Bytes kDirectoryStateKey = "directory/state";
 
 // The name of the role that has all permissions, and of the user who always has this role.
 inline constexpr Bytes kRootName = "root";
@@ -29,22 +33,22 @@ inline constexpr size_t kServiceKeysMax = 10'000;
 inline constexpr size_t kUserServiceKeysMax = 100;
 inline constexpr size_t kUserRolesMax = 100;
 inline constexpr size_t kRolePermissionsMax = 1'000;
+inline constexpr size_t kUserClaimsMax = 16;
+// The number of users whose claims one token may have.
+inline constexpr size_t kMatchedUsersMax = 16;
 inline constexpr size_t kRecordBytesMax = 256 << 10;
 // For the names of users and roles, and for the labels of service keys.
 inline constexpr size_t kNameBytesMax = 128;
 inline constexpr size_t kSecretBytes = 32;
 inline constexpr size_t kPasswordBytesMax = 511;  // the limit of crypt(3)
+// For a user or role root that a standby creates.  Its source may use any low number, and its users
+// may still list that of a deleted role.
+inline constexpr uint64_t kStandbyRootNumber = 1 << 30;
 
 inline bool is_valid_password(Bytes password) {
   return !password.empty() && password.size() <= kPasswordBytesMax &&
          password.find('\0') == Bytes::npos;
 }
-
-enum class Mode : uint8_t {
-  kOff = 0,
-  kObserve = 1,  // requests are checked, but none is refused
-  kOn = 2,
-};
 
 // Bits of Permission::access.
 inline constexpr uint8_t kRead = 1, kWrite = 2, kGrant = 4;
@@ -55,12 +59,18 @@ struct Settings {
   Mode mode = Mode::kOff;
   uint64_t revision = 0;     // of the rules: increases by 1 with each change
   uint64_t next_number = 1;  // for the next user or role; numbers are never reused
-  // Each secret has kSecretBytes, and is empty at revision 0.
+  // Each secret has kSecretBytes.  While `session_secret` is empty, neither has been drawn.
   std::string secret;  // marks service keys, and is not enough to forge one
   // Signs session tokens.  A backup does not contain it, and a restore draws a new one.
   std::string session_secret = {};
+  // In `default`: the mode applies to every keyspace.  In another keyspace: it admits the cluster
+  // users, and follows the mode of `default`.  Needs kIdentityLevel.
+  bool is_unified = false;
   bool operator==(const Settings&) const = default;
 };
+
+// The name and the value of a claim in a token of an outside issuer.
+using Claim = std::pair<std::string, std::string>;
 
 struct User {
   std::string name;
@@ -68,8 +78,18 @@ struct User {
   uint32_t generation = 1;      // increases to end all sessions
   std::string password_hash;    // as crypt(3) writes it; empty: no password
   std::vector<uint64_t> roles;  // numbers; those of deleted roles have no effect
+  // Tokens of this issuer that have all of these claims act as the user.  Neither ever changes.
+  std::string issuer = {};
+  std::vector<Claim> claims = {};
+
+  // Generation 0 means a credential that is not a session.
+  void end_sessions() { generation = generation == UINT32_MAX ? 1 : generation + 1; }
   bool operator==(const User&) const = default;
 };
+
+// The roles of a cluster user in this keyspace.  It applies only to the user with both this name
+// and this id.
+struct Grant : User {};
 
 struct Permission {
   uint8_t access = 0;
@@ -82,6 +102,9 @@ struct Role {
   uint64_t number = 0;
   uint8_t capabilities = 0;
   std::vector<Permission> permissions;
+  bool is_cluster_wide = false;  // only in `default`
+
+  bool applies_everywhere() const { return is_cluster_wide || name == kRootName; }
   bool operator==(const Role&) const = default;
 };
 
@@ -101,12 +124,19 @@ Record encode(const Settings& settings);
 Record encode(const User& user);
 Record encode(const Role& role);
 Record encode(const ServiceKey& key);
+Record encode(const Grant& grant);
+Record encode(const DirectoryState& state);
+
+// Returns true if a version below kIdentityLevel cannot read the record.
+bool is_of_identity_level(Bytes key, Bytes value);
 
 // These return CORRUPT for a malformed record.
 Result<Settings> decode_settings(Bytes value);
 Result<User> decode_user(Bytes key, Bytes value);
 Result<Role> decode_role(Bytes key, Bytes value);
 Result<ServiceKey> decode_service_key(Bytes key, Bytes value);
+Result<Grant> decode_grant(Bytes key, Bytes value);
+Result<DirectoryState> decode_directory_state(Bytes value);
 // Returns the value of kSettingsKey with another session secret, which may be empty.
 Result<std::string> with_session_secret(Bytes value, Bytes session_secret);
 

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <bit>
 
-#include "base/codec.hpp"
-
 namespace kvstore::kv::auth {
 namespace {
 
@@ -61,83 +59,78 @@ bool describes_put(const Op& put, const Op& op) {
          op.kind == Op::Kind::kGet && op.flags == kOpKeysOnly && op.range == put.range;
 }
 
-bool ends_later(const KeyInterval& a, const KeyInterval& b) {
-  return !b.upper.empty() && (a.upper.empty() || a.upper > b.upper);
-}
-
-std::vector<KeyInterval> merge_intervals(const std::vector<Permission>& permissions, int access) {
-  std::vector<KeyInterval> all, merged;
-  for (const Permission& p : permissions) {
-    if ((p.access & access) != 0) all.emplace_back(p.range);
-  }
-  std::ranges::sort(all, {}, &KeyInterval::lower);
-  for (KeyInterval& next : all) {
-    if (next.empty()) continue;
-    if (merged.empty() || (!merged.back().upper.empty() && merged.back().upper < next.lower))
-      merged.push_back(std::move(next));
-    else if (ends_later(next, merged.back()))
-      merged.back().upper = std::move(next.upper);
-  }
-  return merged;
-}
-
-template <typename Map, typename Key>
-auto find_pointer(const Map& map, const Key& key) {
-  const auto found = map.find(key);
-  return found == map.end() ? nullptr : std::to_address(found->second);
-}
-
-template <typename Map, typename Key>
-Status erase_record(Map* map, const Key& key) {
-  const auto found = map->find(key);
-  if (found == map->end()) return corrupt("the record to delete does not exist");
-  map->erase(found);
-  return Status();
-}
-
 Status check_count(size_t count, size_t max, const char* what) {
   if (count <= max) return Status();
   return corrupt("a cluster can have at most " + std::to_string(max) + " " + what);
 }
 
-}  // namespace
-
-Rules::MergedRole::MergedRole(Role role) : Role(std::move(role)) {
-  for (int i = 0; i < 3; ++i) intervals[i] = merge_intervals(permissions, 1 << i);
+Status revoked(const char* why) {
+  return {Code::kUnauthenticated, why, Reason::kInvalidToken};
 }
+
+Status rules_changed() {
+  return {Code::kConflict, "the access rules have changed", Reason::kRulesChanged};
+}
+
+// A malformed change is the fault of its sender, not damage to the state.
+Result<RulesPtr> outcome_of_change(const Status& status, std::shared_ptr<Rules> next) {
+  if (status.code() == Code::kCorrupt) return invalid(status.message());
+  if (!status.ok()) return status;
+  return RulesPtr(std::move(next));
+}
+
+}  // namespace
 
 Result<RulesPtr> Rules::load(View* view) {
   auto rules = std::make_shared<Rules>();
   Status decoded;
-  ScanOptions all{kTableSystem, std::string(kPrefix), sdk::end_of_prefix(kPrefix)};
-  const Status scanned = view->scan(all, [&](Bytes key, Bytes value) {
-    decoded = rules->put(key, value);
-    return decoded.ok();
-  });
-  if (!scanned.ok()) return scanned;
+  for (const Bytes prefix : {kPrefix, kDirectoryPrefix}) {
+    const ScanOptions all{kTableSystem, std::string(prefix), sdk::end_of_prefix(prefix)};
+    const Status scanned = view->scan(all, [&](Bytes key, Bytes value) {
+      if (decoded.ok()) decoded = rules->put(key, value);
+      return decoded.ok();
+    });
+    if (!scanned.ok()) return scanned;
+  }
   if (decoded.ok()) decoded = rules->finish();
   if (!decoded.ok()) return corrupt("the access rules are damaged: " + decoded.message());
   return RulesPtr(std::move(rules));
 }
 
 Result<RulesPtr> Rules::with(const Change& change) const {
-  if (change.base_revision != revision())
-    return Status(Code::kConflict, "the access rules have changed", Reason::kRulesChanged);
   auto next = std::make_shared<Rules>(*this);
-  Status status;
+  const Status status = next->apply(change);
+  return outcome_of_change(status.ok() ? next->finish() : status, next);
+}
+
+Result<RulesPtr> Rules::with_directory(const DirectoryChange& change) const {
+  if (change.base_stamp != stamp()) return rules_changed();
+  if (change.state.changes != directory_state_.changes + 1 ||
+      change.state.version < directory_state_.version)
+    return invalid("a change of the directory must not go back");
+  auto next = std::make_shared<Rules>(*this);
+  next->directory_state_ = change.state;
+  Status status = change.rules ? next->apply(*change.rules) : Status();
   for (const auto& [key, value] : change.puts) {
-    if (status.ok()) status = next->put(key, value);
+    if (status.ok()) status = next->directory_.put(key, value);
   }
   for (const std::string& key : change.deletes) {
-    if (status.ok()) status = next->erase(key);
+    if (status.ok()) status = next->directory_.erase(key);
   }
-  if (status.ok() && next->revision() != revision() + 1)
-    status = corrupt("a change of the access rules must have the next revision");
-  if (status.ok()) status = next->finish();
-  // A malformed change is the fault of its sender, not damage to the state.
-  if (status.code() == Code::kCorrupt) return invalid(status.message());
-  if (!status.ok()) return status;
-  return RulesPtr(std::move(next));
+  return outcome_of_change(status.ok() ? next->finish() : status, next);
+}
+
+Status Rules::apply(const Change& change) {
+  if (change.base_revision != revision()) return rules_changed();
+  for (const auto& [key, value] : change.puts) {
+    if (!key.starts_with(kPrefix)) return corrupt("a record is not one of the access rules");
+    if (Status s = put(key, value); !s.ok()) return s;
+  }
+  for (const std::string& key : change.deletes) {
+    if (Status s = own_.erase(key); !s.ok()) return s;
+  }
+  if (revision() == change.base_revision + 1) return Status();
+  return corrupt("a change of the access rules must have the next revision");
 }
 
 Status Rules::put(Bytes key, Bytes value) {
@@ -146,33 +139,25 @@ Status Rules::put(Bytes key, Bytes value) {
     if (settings) settings_ = std::move(*settings);
     return settings.status();
   }
-  if (key.starts_with(kUserPrefix)) {
-    Result<User> user = decode_user(key, value);
-    if (user) users_[user->name] = std::make_shared<User>(*user);
-    return user.status();
+  if (key == kDirectoryStateKey) {
+    const Result<DirectoryState> state = decode_directory_state(value);
+    if (state) directory_state_ = *state;
+    return state.status();
   }
-  if (key.starts_with(kRolePrefix)) {
-    Result<Role> role = decode_role(key, value);
-    if (role) roles_[role->name] = std::make_shared<MergedRole>(*role);
-    return role.status();
-  }
-  Result<ServiceKey> service_key = decode_service_key(key, value);
-  if (service_key) service_keys_[service_key->id] = std::make_shared<ServiceKey>(*service_key);
-  return service_key.status();
-}
-
-Status Rules::erase(Bytes key) {
-  if (key.starts_with(kUserPrefix)) return erase_record(&users_, key.substr(kUserPrefix.size()));
-  if (key.starts_with(kRolePrefix)) return erase_record(&roles_, key.substr(kRolePrefix.size()));
-  if (key.starts_with(kServiceKeyPrefix) && key.size() == kServiceKeyPrefix.size() + 8)
-    return erase_record(&service_keys_, read_be64(key.data() + kServiceKeyPrefix.size()));
-  return corrupt("the record to delete is not a user, a role or a service key");
+  if (key.starts_with(kDirectoryPrefix))
+    return directory_.put(key.substr(kDirectoryPrefix.size()), value);
+  return own_.put(key, value);
 }
 
 Status Rules::finish() {
-  for (Status s : {check_count(users_.size(), kUsersMax, "users"),
-                   check_count(roles_.size(), kRolesMax, "roles"),
-                   check_count(service_keys_.size(), kServiceKeysMax, "service keys")}) {
+  // A keyspace at its limits must still get its root when the cluster turns auth on.
+  const auto count = [this](const auto& records) {
+    return records.size() - (directory_state_.changes != 0 ? records.count(kRootName) : 0);
+  };
+  for (Status s : {check_count(count(own_.users), kUsersMax, "users"),
+                   check_count(count(own_.roles), kRolesMax, "roles"),
+                   check_count(own_.grants.size(), kUsersMax, "cluster users in a keyspace"),
+                   check_count(own_.service_keys.size(), kServiceKeysMax, "service keys")}) {
     if (!s.ok()) return s;
   }
   user_numbers_.clear();
@@ -184,53 +169,117 @@ Status Rules::finish() {
       valid &= record->number < settings_.next_number;
     }
   };
-  index(users_, &user_numbers_);
-  index(roles_, &role_numbers_);
+  index(own_.users, &user_numbers_);
+  index(own_.roles, &role_numbers_);
   if (!valid) return corrupt("a user or a role has an invalid number");
   const Role* root_role = role(kRootName);
-  root_role_ = root_role != nullptr ? root_role->number : 0;
+  root_roles_ = {root_role != nullptr ? root_role->number : 0, 0};
+  index_directory();
   const User* root = user(kRootName);
   if (mode() != Mode::kOn || (root != nullptr && is_root(*root))) return Status();
   return {Code::kConflict, "while auth is on, there must be a user 'root' with the role 'root'",
           Reason::kRootRequired};
 }
 
+void Rules::index_directory() {
+  granted_users_.clear();
+  if (!admits_cluster_users()) return;
+  for (const auto& [name, role] : directory_.roles) {
+    role_numbers_.emplace(role->number, role.get());
+    if (name == kRootName) root_roles_[1] = role->number;
+  }
+  for (const auto& [name, user] : directory_.users) user_numbers_.emplace(user->number, user.get());
+  for (const auto& [name, grant] : own_.grants) {
+    const User* listed = find_pointer(directory_.users, name);
+    if (listed == nullptr || listed->number != grant->number) continue;
+    const auto merged = std::make_shared<User>(*listed);
+    merged->roles.insert(merged->roles.end(), grant->roles.begin(), grant->roles.end());
+    user_numbers_[merged->number] = merged.get();
+    granted_users_.push_back(merged);
+  }
+}
+
+// While only the keyspace has auth on, anyone could create a cluster user.
+bool Rules::admits_cluster_users() const {
+  return is_unified() && directory_state_.first_id != 0 &&
+         (mode() != Mode::kOn || directory_state_.mode == Mode::kOn);
+}
+
 const User* Rules::user(Bytes name) const {
-  return find_pointer(users_, name);
+  return find_pointer(own_.users, name);
 }
 const User* Rules::user(uint64_t number) const {
   return find_pointer(user_numbers_, number);
 }
-const Rules::MergedRole* Rules::role(Bytes name) const {
-  return find_pointer(roles_, name);
+const MergedRole* Rules::role(Bytes name) const {
+  return find_pointer(own_.roles, name);
 }
-const Rules::MergedRole* Rules::role(uint64_t number) const {
+const MergedRole* Rules::role(uint64_t number) const {
   return find_pointer(role_numbers_, number);
 }
 const ServiceKey* Rules::service_key(uint64_t id) const {
-  return find_pointer(service_keys_, id);
+  return find_pointer(own_.service_keys, id);
 }
 
-Result<const User*> Rules::authenticate(const Caller& caller) const {
+const User* Rules::cluster_user(Bytes name) const {
+  const User* listed = find_pointer(directory_.users, name);
+  return listed != nullptr ? user(listed->number) : nullptr;
+}
+
+// A team must not be able to hide the backup agent or an administrator behind a user of its own.
+const User* Rules::user_named(Bytes name) const {
+  const User* local = user(name);
+  const User* listed = cluster_user(name);
+  if (listed == nullptr) return local;
+  return local == nullptr || std::ranges::any_of(listed->roles, is_cluster_id) ? listed : local;
+}
+
+bool Rules::was_deleted(uint64_t id) const {
+  const bool is_listed =
+      admits_cluster_users() && id - number_in_default(id) == directory_state_.first_id;
+  return (is_local_id(id) || is_listed) && user(id) == nullptr;
+}
+
+UserPtr Rules::user_of(const Caller& caller) const {
+  if (!is_subject_id(caller.user)) return {UserPtr(), user(caller.user)};
+  if (caller.matched.empty()) return nullptr;
+  const auto subject = std::make_shared<User>();
+  subject->number = caller.user;
+  for (const uint64_t number : caller.matched) {
+    const User* matched = user(number);
+    if (matched == nullptr) return nullptr;
+    if (subject->roles.empty()) subject->name = matched->name;
+    subject->roles.insert(subject->roles.end(), matched->roles.begin(), matched->roles.end());
+  }
+  return subject;
+}
+
+Result<UserPtr> Rules::authenticate(const Caller& caller) const {
   if (caller.user == 0) {
     return Status(Code::kUnauthenticated,
                   "the request has no user: send a token, a password or a client certificate");
   }
-  const auto revoked = [](const char* why) {
-    return Status(Code::kUnauthenticated, why, Reason::kInvalidToken);
-  };
-  const User* found = user(caller.user);
+  UserPtr found = user_of(caller);
   if (found == nullptr) return revoked("the user was deleted");
   if (caller.generation != 0 && caller.generation != found->generation)
     return revoked("the session was ended by a logout or a new password: log in again");
-  if (caller.service_key == 0) return found;
-  const ServiceKey* key = service_key(caller.service_key);
-  if (key == nullptr || key->user != caller.user) return revoked("the service key was deleted");
+  const bool is_of_cluster =
+      is_cluster_id(caller.matched.empty() ? caller.user : caller.matched.front());
+  if (caller.service_key != 0) {
+    const ServiceKey* key =
+        find_pointer((is_of_cluster ? directory_ : own_).service_keys, caller.service_key);
+    if (key == nullptr || key->user != caller.user) return revoked("the service key was deleted");
+  }
+  const auto exists = [this](uint64_t number) { return role(number) != nullptr; };
+  if (is_of_cluster && mode() != Mode::kOff && std::ranges::none_of(found->roles, exists))
+    return Status(Code::kDenied, "user '" + found->name + "' has no role in this keyspace");
   return found;
 }
 
 bool Rules::is_root(const User& user) const {
-  return root_role_ != 0 && std::ranges::find(user.roles, root_role_) != user.roles.end();
+  return std::ranges::any_of(user.roles, [this](uint64_t number) {
+    return number != 0 && (number == root_roles_[0] || number == root_roles_[1]);
+  });
 }
 
 bool Rules::is_writer(const User& user) const {

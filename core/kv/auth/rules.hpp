@@ -1,17 +1,17 @@
-// The access rules of a cluster at one revision, and the checks against them.
+// The access rules of a keyspace at one revision, with its directory, and the checks against them.
 //
 // The checks do not depend on the mode.  The caller decides whether a failed check refuses a
 // request. Concurrency: immutable, so [any-thread].
 #pragma once
 
-#include <map>
+#include <array>
 #include <memory>
 #include <string>
 #include <unordered_map>
 #include <vector>
 
-#include "kv/auth/records.hpp"
-#include "kv/range.hpp"
+#include "kv/auth/ids.hpp"
+#include "kv/auth/record_set.hpp"
 #include "kv/store.hpp"
 
 namespace kvstore::kv::auth {
@@ -28,41 +28,57 @@ enum class Need : uint8_t {
 
 class Rules;
 using RulesPtr = std::shared_ptr<const Rules>;
+// Owns only a subject.  Any other user belongs to the rules, and costs no reference count.
+using UserPtr = std::shared_ptr<const User>;
 
 class Rules {
  public:
-  // A role with its permissions merged into sorted, disjoint intervals for each kind of access.
-  struct MergedRole : Role {
-    explicit MergedRole(Role role);
-    std::vector<KeyInterval> intervals[3];  // kRead, kWrite, kGrant
-  };
-  template <typename T>
-  using ByName = std::map<std::string, std::shared_ptr<const T>, std::less<>>;
-  using ServiceKeys = std::map<uint64_t, std::shared_ptr<const ServiceKey>>;
-
   // Reads the rules of a state.  A state without records has revision 0 and Mode::kOff.
   static Result<RulesPtr> load(View* view);
   // Returns the rules after a change.  Errors: CONFLICT with kRulesChanged for another base
   // revision; INVALID if the change is malformed or exceeds a limit; CONFLICT with kRootRequired.
   Result<RulesPtr> with(const Change& change) const;
+  Result<RulesPtr> with_directory(const DirectoryChange& change) const;
 
   const Settings& settings() const { return settings_; }
   Mode mode() const { return settings_.mode; }
+  bool is_unified() const { return settings_.is_unified; }
   uint64_t revision() const { return settings_.revision; }
-  const ByName<User>& users() const { return users_; }
-  const ByName<MergedRole>& roles() const { return roles_; }
-  const ServiceKeys& service_keys() const { return service_keys_; }
+  // Increases with each change of the rules or the directory.  Equal stamps give equal verdicts.
+  uint64_t stamp() const { return revision() + directory_state_.changes; }
+
+  // The store's own records.
+  const RecordSet& records() const { return own_; }
+  const ByName<User>& users() const { return own_.users; }
+  const ByName<MergedRole>& roles() const { return own_.roles; }
+  const ServiceKeys& service_keys() const { return own_.service_keys; }
+
+  const RecordSet& directory() const { return directory_; }
+  const DirectoryState& directory_state() const { return directory_state_; }
+  bool admits_cluster_users() const;
 
   // These return null if there is no such record.  Pointers are valid as long as the rules.
+  // A name finds only the store's own records, and a number those of the cluster too.
   const User* user(Bytes name) const;
   const User* user(uint64_t number) const;
   const MergedRole* role(Bytes name) const;
   const MergedRole* role(uint64_t number) const;
   const ServiceKey* service_key(uint64_t id) const;
+  // Its roles are the cluster-wide ones and those of its grant.
+  const User* cluster_user(Bytes name) const;
+  // Returns the user for whom a certificate with this name stands: the holder of a cluster-wide
+  // role, or else a local user, or else another cluster user.
+  const User* user_named(Bytes name) const;
+  // Returns false for a subject, and for a user of another cluster.
+  bool was_deleted(uint64_t id) const;
 
+  // Returns null if the user was deleted.  Does not check the credential.  A subject has the roles
+  // of all its users, and the name of the first that has a role.
+  UserPtr user_of(const Caller& caller) const;
   // Returns the caller's user.  UNAUTHENTICATED if the caller is anonymous, and with kInvalidToken
-  // if the user was deleted or the credential was revoked.  Expiry times are not checked.
-  Result<const User*> authenticate(const Caller& caller) const;
+  // if the user was deleted or the credential was revoked.  DENIED for a cluster user without a
+  // role in this keyspace.  Expiry times are not checked.
+  Result<UserPtr> authenticate(const Caller& caller) const;
 
   bool is_root(const User& user) const;
   // Returns true if the user may write at least one key.
@@ -82,21 +98,23 @@ class Rules {
   Status check(const User& user, Need need, Bytes action) const;
 
  private:
+  Status apply(const Change& change);
   Status put(Bytes key, Bytes value);
-  Status erase(Bytes key);
   // Builds the indexes, and checks what must hold across records.
   Status finish();
+  void index_directory();
   Status check_level(const User& user, const Txn& txn, bool is_flat) const;
   // Returns the interval of the user's roles that contains `key` and extends furthest, or null.
   const KeyInterval* find_interval(const User& user, uint8_t access, Bytes key) const;
 
   Settings settings_;
-  ByName<User> users_;
-  ByName<MergedRole> roles_;
-  ServiceKeys service_keys_;
+  RecordSet own_;
+  DirectoryState directory_state_;
+  RecordSet directory_;
+  std::vector<UserPtr> granted_users_;  // those of the directory, with the roles of their grants
   std::unordered_map<uint64_t, const User*> user_numbers_;
   std::unordered_map<uint64_t, const MergedRole*> role_numbers_;
-  uint64_t root_role_ = 0;  // its number; 0: it does not exist
+  std::array<uint64_t, 2> root_roles_{};  // the store's own and the cluster's; 0: it does not exist
 };
 
 }  // namespace kvstore::kv::auth

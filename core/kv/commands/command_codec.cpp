@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include "base/codec.hpp"
+#include "kv/auth/ids.hpp"
 
 namespace kvstore::kv {
 namespace {
@@ -40,7 +41,8 @@ enum : uint8_t {
   kPartCheckpoint = 22,
   kEmptyStoreQuota = 23,
   kLeaseCheckpoint = 24,
-  kMendCheckpoint = 25
+  kMendCheckpoint = 25,
+  kDirectoryChange = 26
 };
 
 constexpr uint32_t kKnownFlags =
@@ -205,6 +207,19 @@ struct Writer {
   }
   void operator()(const auth::Change& change) {
     e.u8(kRulesChange);
+    put_rules_change(change);
+  }
+  void operator()(const auth::DirectoryChange& change) {
+    e.u8(kDirectoryChange);
+    put_rules_change({change.base_stamp, change.puts, change.deletes});
+    e.varint(change.state.changes);
+    e.varint(change.state.version);
+    e.u8(static_cast<uint8_t>(change.state.mode));
+    e.varint(change.state.first_id);
+    e.u8(change.rules ? 1 : 0);
+    if (change.rules) put_rules_change(*change.rules);
+  }
+  void put_rules_change(const auth::Change& change) {
     e.varint(change.base_revision);
     e.varint(change.puts.size());
     for (const auto& [key, value] : change.puts) {
@@ -283,6 +298,15 @@ class CommandReader {
     }
     for (uint64_t n = in_.count(); n != 0 && in_.ok(); n--)
       change.deletes.emplace_back(in_.bytes());
+    return change;
+  }
+  auth::DirectoryChange directory_change() {
+    auth::Change records = rules_change();
+    const auth::DirectoryState state{in_.varint(), in_.varint(),
+                                     static_cast<auth::Mode>(choice("mode", 0, 2)), in_.varint()};
+    auth::DirectoryChange change{records.base_revision, state, std::move(records.puts),
+                                 std::move(records.deletes)};
+    if (choice("flag", 0, 1) == 1) change.rules = rules_change();
     return change;
   }
   const std::string& unknown() const { return unknown_; }
@@ -364,9 +388,13 @@ bool is_txn_kind(uint8_t kind) {
   return kind == kTxn || kind == kRequestTxn || kind == kRevisionRequestTxn;
 }
 
+bool is_rules_kind(uint8_t kind) {
+  return kind == kRulesChange || kind == kDirectoryChange;
+}
+
 bool takes_unix_time(uint8_t kind, uint32_t level) {
   if (is_txn_kind(kind) || kind == kLeaseEnd) return level >= kOriginLevel;
-  return (kind == kRulesChange || kind == kNamespaceChange || kind == kMirror) &&
+  return (is_rules_kind(kind) || kind == kNamespaceChange || kind == kMirror) &&
          level >= kMirrorLevel;
 }
 
@@ -385,7 +413,10 @@ void put_caller(Encoder* e, const auth::Caller& caller) {
   e->varint(caller.user);
   e->varint(caller.generation);
   e->varint(caller.service_key);
-  e->varint(caller.rules_revision);
+  e->varint(caller.rules_stamp);
+  if (!auth::is_subject_id(caller.user)) return;
+  e->varint(caller.matched.size());
+  for (const uint64_t user : caller.matched) e->varint(user);
 }
 
 auth::Caller take_caller(Decoder* d) {
@@ -395,7 +426,9 @@ auth::Caller take_caller(Decoder* d) {
   if (generation > UINT32_MAX) d->fail();
   caller.generation = static_cast<uint32_t>(generation);
   caller.service_key = d->varint();
-  caller.rules_revision = d->varint();
+  caller.rules_stamp = d->varint();
+  if (auth::is_subject_id(caller.user)) caller.matched.resize(d->count());
+  for (uint64_t& user : caller.matched) user = d->varint();
   return caller;
 }
 
@@ -444,7 +477,7 @@ bool is_mirror_command(Bytes encoded) {
 
 bool is_rules_change(Bytes encoded) {
   Decoder d(encoded);
-  return peek_kind(&d) == kRulesChange;
+  return is_rules_kind(peek_kind(&d));
 }
 
 bool is_txn(Bytes encoded) {
@@ -544,6 +577,9 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
       break;
     case kRulesChange:
       out.command = reader.rules_change();
+      break;
+    case kDirectoryChange:
+      out.command = reader.directory_change();
       break;
     default:
       return Status(Code::kUnsupported, fmt::format("command: kind {} is unknown", kind));

@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include "kv/apply/requests.hpp"
+#include "kv/auth/records.hpp"
 #include "kv/commands/txn_tree.hpp"
 #include "kv/mirror/steps.hpp"
 
@@ -168,7 +169,13 @@ uint32_t required_level(const Command& command) {
   if (const auto* quota = std::get_if<StoreQuota>(&command))
     return quota->stays_empty ? kIsolationLevel : kKeyspacesLevel;
   if (std::holds_alternative<NamespaceChange>(command)) return kAuthLevel;
-  if (std::holds_alternative<auth::Change>(command)) return kAuthLevel;
+  if (const auto* change = std::get_if<auth::Change>(&command)) {
+    const auto is_new = [](const auth::Record& r) {
+      return auth::is_of_identity_level(r.first, r.second);
+    };
+    return std::ranges::any_of(change->puts, is_new) ? kIdentityLevel : kAuthLevel;
+  }
+  if (std::holds_alternative<auth::DirectoryChange>(command)) return kIdentityLevel;
   if (const auto* compact = std::get_if<Compact>(&command))
     return compact->watchable ? kEtcdLevel : kFeatureLevelMin;
   if (std::holds_alternative<AlarmChange>(command)) return kAlarmsLevel;

@@ -176,9 +176,9 @@ Status FeedApplier::apply_leases(const SystemEvent& event) {
 Status FeedApplier::apply_rules(const SystemEvent& event) {
   // Older members of this standby refuse the record too.
   for (size_t i = 0; i < event.keys.size(); i++) {
-    const Result<auth::ServiceKey> key = auth::decode_service_key(event.keys[i], event.values[i]);
-    if (key && key->maker && parts_.batch.feature_level() < kRevocationLevel)
-      return invalid("the source has a service key of a newer format: upgrade the standby");
+    if (parts_.batch.feature_level() < kIdentityLevel &&
+        auth::is_of_identity_level(event.keys[i], event.values[i]))
+      return invalid("the source has access rules of a newer format: upgrade the standby");
   }
   const auth::Rules& own = *parts_.rules;
   const Result<auth::Change> change = copy_of_rules(own, event, entry_.session_secret(own));

@@ -38,7 +38,8 @@ struct MirrorEntry {
 
   // Returns the secret of `rules`, if they have one.
   Bytes session_secret(const auth::Rules& rules) const {
-    return rules.revision() != 0 ? rules.settings().session_secret : new_session_secret;
+    return rules.settings().session_secret.empty() ? new_session_secret
+                                                   : rules.settings().session_secret;
   }
 };
 

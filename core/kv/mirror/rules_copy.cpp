@@ -7,15 +7,11 @@ namespace {
 
 using RuleRecords = std::map<std::string, std::string>;
 
-// For a user or role root that the source lacks.  The source may use any low number, and its users
-// may still list that of a deleted role.
-constexpr uint64_t kOwnRootNumber = 1 << 30;
-
 // Requires that auth is on in `own`.
 Status keep_root(const auth::Rules& own, auth::Settings* settings, RuleRecords* records) {
   auth::User own_root = *own.user(auth::kRootName);
   auth::Role own_role = *own.role(auth::kRootName);
-  own_root.number = own_role.number = kOwnRootNumber;
+  own_root.number = own_role.number = auth::kStandbyRootNumber;
   const auto& [role_key, role_value] = *records->insert(encode(own_role)).first;
   auto& [user_key, user_value] = *records->insert(encode(own_root)).first;
   const Result<auth::Role> role = auth::decode_role(role_key, role_value);
@@ -37,6 +33,7 @@ RuleRecords records_of(const auth::Rules& rules) {
   for (const auto& [name, user] : rules.users()) records.insert(encode(*user));
   for (const auto& [name, role] : rules.roles()) records.insert(encode(*role));
   for (const auto& [id, key] : rules.service_keys()) records.insert(encode(*key));
+  for (const auto& [name, grant] : rules.records().grants) records.insert(encode(*grant));
   return records;
 }
 
@@ -55,6 +52,9 @@ Result<auth::Change> copy_of_rules(const auth::Rules& own, const SystemEvent& ev
   settings->session_secret = session_secret;
   if (!event.has_all_rules)
     settings->next_number = std::max(settings->next_number, own.settings().next_number);
+  // Only a source that closes an open standby decides whether the cluster users get in.
+  if (own.mode() == auth::Mode::kOn || settings->mode != auth::Mode::kOn)
+    settings->is_unified = own.is_unified();
   if (own.mode() == auth::Mode::kOn) {
     settings->mode = auth::Mode::kOn;
     if (Status s = keep_root(own, &*settings, &after); !s.ok()) return s;

@@ -33,7 +33,7 @@ Status Standby::check(const Command& command) const {
   } else if (std::holds_alternative<NamespaceChange>(command)) {
     is_allowed = state_->peer.own_rules;
   } else {
-    static_assert(std::variant_size_v<Command> == 17, "may a standby run the new command?");
+    static_assert(std::variant_size_v<Command> == 18, "may a standby run the new command?");
     is_allowed = !std::holds_alternative<LeaseGrant>(command) &&
                  !std::holds_alternative<LeaseEnd>(command) &&
                  !std::holds_alternative<LeaseCheckpoint>(command) &&

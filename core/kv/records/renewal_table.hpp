@@ -51,6 +51,8 @@ inline constexpr SystemRecord kRows[] = {
     {kFeatureKey,         kKept,      kKept,      kOwn,       "the feature level"},
     // A restore draws a new secret for tokens.  A recovery raises the revision of the rules.
     {auth::kPrefix,       kRewritten, kRewritten, kRewritten, "some users or roles"},
+    // The leader fills it again, with the users of its own cluster.
+    {auth::kDirectoryPrefix, kDropped, kDropped,  kOwn,       "the list of cluster users"},
     {kLeasePrefix,        kKept,      kKept,      kRewritten, "leases"},
     {kLeaseIndexPrefix,   kKept,      kKept,      kKept,      "the index of leases"},
     // The lost writes may include keep-alives.

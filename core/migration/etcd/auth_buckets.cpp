@@ -113,6 +113,10 @@ Status write_auth_buckets(kv::View* view, Bytes root_hash, BoltWriter* bolt, Exp
   report->is_auth_on = rules.mode() == auth::Mode::kOn;
   if (rules.mode() == auth::Mode::kObserve)
     report->add_loss("etcd has no auth mode 'observe', so auth is off");
+  if (!rules.directory().users.empty() || !rules.records().grants.empty())
+    report->add_loss("the cluster users are in the keyspace 'default', and are left out");
+  if (std::ranges::any_of(rules.users(), [](const auto& u) { return !u.second->issuer.empty(); }))
+    report->add_loss("etcd accepts no tokens of outside issuers, so their users cannot log in");
   std::string revision;
   append_be64(&revision, std::max<uint64_t>(rules.revision(), 1));
   bolt->add("authEnabled", std::string(1, report->is_auth_on ? '\1' : '\0'));

@@ -13,6 +13,8 @@ namespace {
 using JsonType = nlohmann::json::value_t;
 using Names = std::array<const char*, 3>;
 
+constexpr size_t kClaimBytesMax = 512;  // also for an issuer
+
 // In the order of their bits or values.
 constexpr Names kAccessNames = {"read", "write", "grant"};
 constexpr Names kCapabilityNames = {"maintain", "members", "backup"};
@@ -97,6 +99,32 @@ std::optional<std::string> Arguments::password_hash() {
   return std::nullopt;
 }
 
+std::string Arguments::issuer() {
+  const std::optional<std::string> url = text("issuer");
+  if (url && (url->empty() || url->size() > kClaimBytesMax))
+    fail("'issuer' must have 1 to " + std::to_string(kClaimBytesMax) + " bytes");
+  return url.value_or("");
+}
+
+std::vector<kv::auth::Claim> Arguments::claims(bool is_required) {
+  std::vector<kv::auth::Claim> out;
+  if (const auto* given = take("claims", JsonType::object, "an object of strings")) {
+    for (const auto& [name, value] : given->items())
+      out.emplace_back(name, value.is_string() ? value.get<std::string>() : "");
+  }
+  const auto is_valid = [](const kv::auth::Claim& claim) {
+    return !claim.first.empty() && !claim.second.empty() &&
+           claim.first.size() + claim.second.size() <= kClaimBytesMax;
+  };
+  if (out.empty() == is_required) fail("'issuer' and 'claims' must be given together");
+  if (out.size() > kv::auth::kUserClaimsMax || !std::ranges::all_of(out, is_valid)) {
+    fail("'claims' must have at most " + std::to_string(kv::auth::kUserClaimsMax) +
+         " strings, none empty, and each with its name at most " + std::to_string(kClaimBytesMax) +
+         " bytes long");
+  }
+  return out;
+}
+
 kv::auth::Mode Arguments::mode() {
   const auto index = index_of_name(text("state").value_or(""), kModeNames, "state", this);
   return static_cast<kv::auth::Mode>(index.value_or(0));
@@ -164,9 +192,13 @@ Document role_names(const kv::auth::Rules& rules, const kv::auth::User& user) {
 }
 
 Document user_document(const kv::auth::Rules& rules, const kv::auth::User& user) {
-  return {{"name", user.name},
-          {"roles", role_names(rules, user)},
-          {"has_password", !user.password_hash.empty()}};
+  Document out{{"name", user.name},
+               {"roles", role_names(rules, user)},
+               {"has_password", !user.password_hash.empty()}};
+  if (kv::auth::is_cluster_id(user.number)) out["cluster_user"] = true;
+  if (!user.issuer.empty()) out["issuer"] = user.issuer;
+  for (const auto& [name, value] : user.claims) out["claims"][name] = value;
+  return out;
 }
 
 Document capability_names(uint8_t capabilities) {
@@ -177,9 +209,11 @@ Document role_document(const kv::auth::Role& role) {
   Document permissions = Document::array();
   for (const auto& permission : role.permissions)
     permissions.push_back(permission_document(permission));
-  return {{"name", role.name},
-          {"permissions", std::move(permissions)},
-          {"capabilities", capability_names(role.capabilities)}};
+  Document out{{"name", role.name},
+               {"permissions", std::move(permissions)},
+               {"capabilities", capability_names(role.capabilities)}};
+  if (role.is_cluster_wide) out["cluster_wide"] = true;
+  return out;
 }
 
 Document key_document(const kv::auth::Rules& rules, const kv::auth::ServiceKey& key) {

@@ -21,6 +21,9 @@ class Arguments : public node::Arguments {
   std::string name(const char* field);
   std::optional<std::string> password();
   std::optional<std::string> password_hash();
+  // These two are empty if the field is absent.  The claims are sorted.
+  std::string issuer();
+  std::vector<kv::auth::Claim> claims(bool is_required);
   kv::auth::Mode mode();
   std::optional<uint8_t> capabilities();
   kv::Range range();

@@ -8,6 +8,7 @@
 #include <string>
 
 #include "kv/auth/rules.hpp"
+#include "node/auth/coverage.hpp"
 
 namespace kvstore::node::auth {
 
@@ -23,11 +24,16 @@ struct VerbInputs {
   uint64_t key_id = 0;  // random, in 1..2^53-1
   std::string key_text;
   std::string key_sha256;
+  // For a keyspace other than `default`.  See kv::auth::Standing.
+  bool is_keyspace = false;
+  bool is_primary = true;
+  std::string inherited_hash;
 };
 
 struct VerbResult {
   std::string json;                        // the response, once the change has been applied
   std::optional<kv::auth::Change> change;  // none: the verb only reads
+  Coverage coverage;                       // in `default`: what must hold before the response
 };
 
 // Returns DENIED unless `user` may run a verb with these arguments.  Accepts every verb of
@@ -44,6 +50,9 @@ struct NewMode {
   bool force;
 };
 std::optional<NewMode> new_mode(Bytes verb, const std::string& json);
+
+// Returns the furthest that a verb of Server::kRules can reach.
+Reach reach_of(Bytes verb);
 
 // Runs a verb of Server::kRules without checking permissions.  `user` is null for an anonymous
 // caller.

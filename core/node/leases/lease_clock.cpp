@@ -141,7 +141,7 @@ void LeaseClock::expire_orphans(const kv::auth::Rules& rules, uint64_t ttl_ms) {
   auto it = by_owner_.lower_bound({1, 0});
   while (it != by_owner_.end()) {
     const auto next_owner = by_owner_.lower_bound({it->first + 1, 0});
-    if (rules.user(it->first) != nullptr) it = next_owner;
+    if (!rules.was_deleted(it->first)) it = next_owner;
     for (; it != next_owner; ++it) {
       Entry& entry = leases_.at(it->second);
       if (entry.shared || entry.ttl_ms <= ttl_ms || entry.deadline_ms <= clock_ms_) continue;

@@ -108,7 +108,7 @@ void Leases::expire(uint64_t now_ms) {
 void Leases::expire_orphans() {
   const kv::auth::RulesPtr& rules = ctx_.applied().rules;
   if (rules == nullptr || rules->mode() != kv::auth::Mode::kOn) return;
-  if (std::exchange(rules_seen_, rules->revision()) != rules->revision())
+  if (std::exchange(rules_seen_, rules->stamp()) != rules->stamp())
     clock_.expire_orphans(*rules, kOrphanTtlMsMax);
 }
 
@@ -271,7 +271,7 @@ void Leases::confirm_leading(ControlPtr control, Serve serve) {
 
 // Returns true if the caller may use another user's lease only after check_writable().
 bool Leases::is_shared_with(const Control& control, uint64_t id) const {
-  const kv::auth::User* user = leader_.restricted_user(control);
+  const kv::auth::UserPtr user = leader_.restricted_user(control);
   const std::optional<LeaseClock::Lease> lease = clock_.find(id);
   return user != nullptr && lease && lease->shared && lease->owner != user->number;
 }
@@ -280,7 +280,7 @@ bool Leases::is_shared_with(const Control& control, uint64_t id) const {
 void Leases::check_writable(ControlPtr control, uint64_t id, const std::string& after,
                             Serve serve) {
   read_page(std::move(control), id, after, [=, this](ControlPtr call, const kv::LeaseKeys& page) {
-    const kv::auth::User* user = leader_.restricted_user(*call);
+    const kv::auth::UserPtr user = leader_.restricted_user(*call);
     for (const std::string& key : page.keys) {
       if (user == nullptr || ctx_.applied().rules->check_key(*user, kv::auth::kWrite, key).ok())
         continue;
@@ -295,7 +295,7 @@ void Leases::check_writable(ControlPtr control, uint64_t id, const std::string& 
 
 // Returns DENIED if the lease exists, belongs to another user and is not shared.
 Status Leases::check_owner(const Control& control, uint64_t id) const {
-  const kv::auth::User* user = leader_.restricted_user(control);
+  const kv::auth::UserPtr user = leader_.restricted_user(control);
   if (user == nullptr) return Status();
   const std::optional<LeaseClock::Lease> lease = clock_.find(id);
   return lease && !lease->shared ? ctx_.applied().rules->check_lease(*user, id, lease->owner)
@@ -304,8 +304,8 @@ Status Leases::check_owner(const Control& control, uint64_t id) const {
 
 // Returns null if the caller may see every lease. A backup needs their TTLs, and a snapshot
 // contains them anyway.
-const kv::auth::User* Leases::restricted_reader(const Control& control) const {
-  const kv::auth::User* user = leader_.restricted_user(control);
+kv::auth::UserPtr Leases::restricted_reader(const Control& control) const {
+  const kv::auth::UserPtr user = leader_.restricted_user(control);
   if (user == nullptr) return nullptr;
   return ctx_.applied().rules->check(*user, kv::auth::Need::kBackup, {}).ok() ? nullptr : user;
 }
@@ -314,7 +314,7 @@ const kv::auth::User* Leases::restricted_reader(const Control& control) const {
 // only write needs too. So does any user of a shared lease. Others are refused.
 Status Leases::hide_unreadable(const Control& control, const LeaseClock::Lease& lease,
                                kv::LeaseKeys* keys) const {
-  const kv::auth::User* user = restricted_reader(control);
+  const kv::auth::UserPtr user = restricted_reader(control);
   if (user == nullptr || keys->keys.empty()) return Status();
   const size_t hidden = std::erase_if(keys->keys, [&](const std::string& key) {
     return !ctx_.applied().rules->check_key(*user, kv::auth::kRead, key).ok();
@@ -362,7 +362,7 @@ void Leases::serve_list(ControlPtr control) {
     return reject(std::move(control),
                   invalid_argument(fmt::format("'limit' must be in 1..{}", kListMax)));
   }
-  const kv::auth::User* user = restricted_reader(*control);
+  const kv::auth::UserPtr user = restricted_reader(*control);
   std::vector<LeaseClock::Lease> leases = user != nullptr && !wants_all
                                               ? clock_.list_for(user->number, after, limit + 1)
                                               : clock_.list(after, limit + 1);
@@ -435,7 +435,7 @@ void Leases::serve_ttl(ControlPtr control) {
   const Result<std::string> key = key_argument(*control, "key");
   if (!key) return control->fail(key.status());
   if (key->empty()) return control->fail(invalid_argument("'key' is required"));
-  if (const kv::auth::User* user = leader_.restricted_user(*control)) {
+  if (const kv::auth::UserPtr user = leader_.restricted_user(*control)) {
     const Status allowed = ctx_.applied().rules->check_key(*user, kv::auth::kRead, *key);
     if (!allowed.ok()) return control->fail(allowed);
   }

@@ -54,7 +54,7 @@ class Leases {
   bool is_shared_with(const Control& control, uint64_t id) const;
   void check_writable(ControlPtr control, uint64_t id, const std::string& after, Serve serve);
   Status check_owner(const Control& control, uint64_t id) const;
-  const kv::auth::User* restricted_reader(const Control& control) const;
+  kv::auth::UserPtr restricted_reader(const Control& control) const;
   Status hide_unreadable(const Control& control, const LeaseClock::Lease& lease,
                          kv::LeaseKeys* keys) const;
   void serve_revoke(ControlPtr control);

@@ -64,15 +64,15 @@ bool LeaderCheck::is_enforced(const Control& control) const {
 Status LeaderCheck::check(const Control& control) const {
   if (!is_enforced(control)) return Status();
   const kv::auth::Rules& rules = *ctx_.applied().rules;
-  const Result<const kv::auth::User*> user = rules.authenticate(control.caller);
+  const Result<kv::auth::UserPtr> user = rules.authenticate(control.caller);
   if (!user) return user.status();
   return rules.check(**user, verb_named(control.verb).need, control.verb);
 }
 
-const kv::auth::User* LeaderCheck::restricted_user(const Control& control) const {
+kv::auth::UserPtr LeaderCheck::restricted_user(const Control& control) const {
   if (!is_enforced(control)) return nullptr;
   const kv::auth::Rules& rules = *ctx_.applied().rules;
-  const kv::auth::User* user = rules.user(control.caller.user);
+  kv::auth::UserPtr user = rules.user_of(control.caller);
   KVS_ASSERT(user != nullptr);
   return rules.is_root(*user) ? nullptr : user;
 }

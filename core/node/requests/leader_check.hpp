@@ -32,7 +32,7 @@ class LeaderCheck {
   Status check(const Control& control) const;
   // Returns the caller's user if the rules restrict it: auth is on, and the user is not root.
   // Otherwise returns null. Requires a successful check(). Valid until the next apply.
-  const kv::auth::User* restricted_user(const Control& control) const;
+  kv::auth::UserPtr restricted_user(const Control& control) const;
 
  private:
   bool has_current_rules() const;

@@ -144,7 +144,7 @@ void LoadSurvey::count_response(Inquiry* inquiry) const {
   Control& control = *inquiry->control;
   // The rules may have changed meanwhile.
   if (const Status allowed = leader_.check(control); !allowed.ok()) return control.fail(allowed);
-  if (const kv::auth::User* user = leader_.restricted_user(control)) {
+  if (const kv::auth::UserPtr user = leader_.restricted_user(control)) {
     for (auto& [list, rows] : inquiry->lists) {
       for (ordered_json& row : rows) hide_unreadable_range(*ctx_.applied().rules, *user, &row);
     }

@@ -19,14 +19,14 @@ namespace {
 using Json = nlohmann::json;
 
 // The arguments that are copied.  All others are left out, so that a new secret stays out too.
-constexpr const char* kTextArguments[] = {"name",  "user",    "role",    "label",
-                                          "state", "node_id", "address", "alarm"};
+constexpr const char* kTextArguments[] = {"name",    "user",    "role",  "label", "state",
+                                          "node_id", "address", "alarm", "issuer"};
 // Only for the verbs that move replicas.  In others, such a field could hold a password.
 constexpr const char* kNodeArguments[] = {"from", "to", "old", "new"};
 constexpr const char* kListArguments[] = {"roles", "access", "capabilities", "nodes", "lost"};
 constexpr const char* kNumberArguments[] = {"id",     "ttl_ms",    "revision", "keys_max",
                                             "force",  "bytes_max", "learner",  "existing",
-                                            "exists", "replicas",  "dry_run"};
+                                            "exists", "replicas",  "dry_run",  "cluster_wide"};
 constexpr const char* kKeyArguments[] = {"key", "prefix", "start", "end"};
 constexpr const char* kResultNumbers[] = {"id", "created", "deleted", "rules_revision",
                                           "feature_level"};
@@ -218,6 +218,8 @@ void add_arguments(Verb::Arguments shown, Bytes json, bool hash, std::string* ou
   }
   copy_lists(request, &members);
   if (shown == kSecret) {
+    if (member(request, "claims").is_object())
+      add_text("claims", request["claims"].dump(), &members);
     const bool sets = !member(request, "password").is_null() || request.contains("password_hash");
     if (sets || request.contains("password"))
       add_text("password_change", sets ? "set" : "removed", &members);

@@ -67,6 +67,7 @@ struct AuditRecord::State {
   Code would_refuse = Code::kOk;
   const char* via = nullptr;  // null: anonymous
   std::string user;
+  std::string caller;        // further fields about it
   std::string reader;        // for Verb::Audit::kExport: the verb, the keyspace and the host
   std::string fields;        // the line so far; it ends with the arguments or the open list `ops`
   size_t details_begin = 0;  // their offset in `fields`
@@ -155,6 +156,7 @@ struct AuditRecord::State {
       audit::add_text("user", user, &fields);
       audit::add_text("via", via, &fields);
     }
+    fields += caller;
     audit::add_text("status", code_name(outcome), &fields);
     if (would_refuse != Code::kOk)
       audit::add_text("would_refuse", code_name(would_refuse), &fields);
@@ -201,6 +203,18 @@ void AuditRecord::begin(AuditLog* log, Bytes api, const kvs_call& call, Bytes ve
 void AuditRecord::do_set_user(Bytes name, const char* via) const {
   state_->user = name;
   state_->via = via;
+}
+
+void AuditRecord::do_set_claimed_user(Bytes name) const {
+  state_->caller.clear();
+  audit::add_text("claimed_user", name, &state_->caller);
+}
+
+void AuditRecord::do_set_subject(Bytes issuer, Bytes subject, uint64_t id) const {
+  state_->caller.clear();
+  audit::add_text("issuer", issuer, &state_->caller);
+  audit::add_text("subject", subject, &state_->caller);
+  if (id != 0) audit::add_number("user_id", id, &state_->caller);
 }
 
 // Writes come first, so that reads cannot push them out of the line.

@@ -44,9 +44,17 @@ class AuditRecord {
   }
 
   // Names the authenticated caller.  `via` is a string literal: "certificate", "password",
-  // "session" or "key".
+  // "session", "key" or "issuer".
   void set_user(Bytes name, const char* via) const {
     if (state_) do_set_user(name, via);
+  }
+  // Names the user whose credential was refused.
+  void set_claimed_user(Bytes name) const {
+    if (state_) do_set_claimed_user(name);
+  }
+  // Names the holder of an outside token.  `id` is Caller::user, or 0 if the token was refused.
+  void set_subject(Bytes issuer, Bytes subject, uint64_t id) const {
+    if (state_) do_set_subject(issuer, subject, id);
   }
   // Adds the keys of a transaction.
   void add(const kv::Txn& txn) const {
@@ -101,6 +109,8 @@ class AuditRecord {
   void begin(AuditLog* log, Bytes api, const kvs_call& call, AuditAction action);
   void begin(AuditLog* log, Bytes api, const kvs_call& call, Bytes verb, Bytes json);
   void do_set_user(Bytes name, const char* via) const;
+  void do_set_claimed_user(Bytes name) const;
+  void do_set_subject(Bytes issuer, Bytes subject, uint64_t id) const;
   void do_add(const kv::Txn& txn) const;
   void do_add(const kv::Range& range) const;
   bool do_is_full() const;

@@ -1,5 +1,6 @@
 #include "runtime/auth/auth_startup.hpp"
 
+#include <algorithm>
 #include <cerrno>
 
 #include <unistd.h>
@@ -7,6 +8,7 @@
 #include "base/log.hpp"
 #include "data_dir/durable_file.hpp"
 #include "data_dir/layout.hpp"
+#include "kv/auth/directory.hpp"
 #include "node/auth/verbs.hpp"
 #include "runtime/auth/auth_verbs.hpp"
 
@@ -57,10 +59,22 @@ void AuthStartup::remove_mark_when_safe(const Node& node) {
   });
 }
 
+// Returns true if the keyspace gets its mode from `default`.  Its own root would separate it.
+bool AuthStartup::is_left_to_leader(const kv::auth::Rules& rules) const {
+  const Home* home = gate_->home();
+  if (home == nullptr) return false;
+  const AuthOptions& options = gate_->options();
+  if (options.is_born_unified || rules.is_unified()) return true;
+  if (options.inherited_mode != kv::auth::Mode::kOff && rules.revision() == 0) return false;
+  const uint32_t level = std::max(home->feature_level, gate_->parts().machine->feature_level());
+  return level >= kv::kIdentityLevel && kv::auth::follows_cluster(rules, *home->rules);
+}
+
 // Several nodes may try at once.  One change succeeds, and the others have no effect.
 void AuthStartup::create_administrator() {
   const kv::auth::RulesPtr rules = gate_->parts().machine->rules();
-  if (!gate_->awaits_administrator(*rules)) return end_attempt(Status());
+  if (!gate_->awaits_administrator(*rules) || is_left_to_leader(*rules))
+    return end_attempt(Status());
   auth::VerbInputs inputs = verb_inputs(*gate_, *rules);
   inputs.password_hash = gate_->options().root_password_hash;
   const uint64_t deadline_ms = gate_->deadline_ms(kvs_call{});

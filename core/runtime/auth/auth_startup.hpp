@@ -3,7 +3,8 @@
 // * A node that started empty has the file CATCHING_UP until it has been up to date once.
 //   See FirstCatchUp.
 // * With auth.required, a node creates the first administrator if the rules are not on.
-// * In a new keyspace of a secured cluster, it does so with the inherited mode and password.
+// * Below kv::kIdentityLevel, it does so in a new keyspace of a secured cluster, with the inherited
+//   mode and password.
 //
 // Concurrency: [raft-thread]; the steps that take time run in the auth queue.
 #pragma once
@@ -29,6 +30,7 @@ class AuthStartup {
 
  private:
   void remove_mark_when_safe(const Node& node);
+  bool is_left_to_leader(const kv::auth::Rules& rules) const;
   void create_administrator();
   void end_attempt(const Status& result);
 

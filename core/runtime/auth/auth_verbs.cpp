@@ -13,8 +13,10 @@
 #include "base/log.hpp"
 #include "kv/commands/command_codec.hpp"
 #include "kv/commands/validate.hpp"
+#include "kv/mirror/state.hpp"
 #include "node/arguments.hpp"
 #include "node/auth/verbs.hpp"
+#include "node/json_bytes.hpp"
 #include "runtime/auth/tokens.hpp"
 #include "seal/sha256.hpp"
 
@@ -23,6 +25,8 @@ namespace {
 
 // Ids of service keys must be exact in JSON.
 constexpr uint64_t kKeyIdMax = (uint64_t{1} << 53) - 1;
+// The limit on the wait for the keyspaces, if a change takes no access away.
+constexpr uint64_t kGrantWaitMs = 2'000;
 
 // Returns why a member prevents turning auth on.  `status_json` is the response to cluster.status.
 Status check_member_list(const std::string& status_json) {
@@ -80,9 +84,14 @@ Result<std::string> login_credential(const std::string& json) {
 auth::VerbInputs verb_inputs(const Gate& gate, const kv::auth::Rules& rules) {
   auth::VerbInputs inputs;
   inputs.now_ms = gate.parts().clock->wall_ms();
-  inputs.secret =
-      rules.revision() == 0 ? secure_random(kv::auth::kSecretBytes) : rules.settings().secret;
+  inputs.secret = rules.settings().session_secret.empty() ? secure_random(kv::auth::kSecretBytes)
+                                                          : rules.settings().secret;
   inputs.session_secret = secure_random(kv::auth::kSecretBytes);
+  inputs.feature_level = gate.parts().machine->feature_level();
+  inputs.is_keyspace = gate.parts().group != 0;
+  const kv::MirrorStatePtr role = gate.parts().machine->role();
+  inputs.is_primary = !role || role->is_primary();
+  inputs.inherited_hash = gate.options().inherited_hash;
   return inputs;
 }
 
@@ -117,11 +126,15 @@ struct AuthVerbs::Job {
 void AuthVerbs::login(ControlPtr control, const Verdict& verdict) {
   gate_->post([this, control = std::shared_ptr(std::move(control)), caller = verdict.caller] {
     const uint64_t ttl_ms = gate_->options().session_ms;
-    const Session session{caller.user, caller.generation, gate_->parts().clock->wall_ms() + ttl_ms};
+    const Session session{kv::auth::number_in_default(caller.user), caller.generation,
+                          gate_->parts().clock->wall_ms() + ttl_ms};
+    // The session of a cluster user is one of `default`, and so works in every keyspace.
+    const Home issuer = kv::auth::is_cluster_id(caller.user)
+                            ? *gate_->home()
+                            : Home{gate_->parts().machine->rules(), gate_->parts().cluster_id()};
     nlohmann::ordered_json out;
     out["token"] =
-        make_session_token(session, gate_->parts().machine->rules()->settings().session_secret,
-                           gate_->parts().cluster_id());
+        make_session_token(session, issuer.rules->settings().session_secret, issuer.cluster_id);
     out["expires_ms"] = session.expires_ms;
     out["ttl_ms"] = ttl_ms;
     gate_->metrics().login(Status());
@@ -201,7 +214,6 @@ void AuthVerbs::execute(const JobPtr& job, const kv::auth::Rules& rules, bool tu
   const Control& control = *job->control;
   auth::VerbInputs inputs = verb_inputs(*gate_, rules);
   inputs.password_hash = job->password_hash;
-  inputs.feature_level = gate_->parts().machine->feature_level();
   inputs.credential = job->verdict.caller;
   if (control.verb == "auth.key.create") {
     inputs.key_id = 1 + read_be64(secure_random(8).data()) % kKeyIdMax;
@@ -209,25 +221,55 @@ void AuthVerbs::execute(const JobPtr& job, const kv::auth::Rules& rules, bool tu
     inputs.key_sha256 = seal::sha256(inputs.key_text);
   }
   kv::auth::Caller caller = job->verdict.caller;
-  caller.rules_revision = rules.revision();
-  const Result<const kv::auth::User*> user = rules.authenticate(caller);
+  caller.rules_stamp = rules.stamp();
+  const Result<kv::auth::UserPtr> user = rules.authenticate(caller);
   Result<auth::VerbResult> result =
-      auth::run_verb(rules, user ? *user : nullptr, control.verb, control.json, inputs);
+      auth::run_verb(rules, user ? user->get() : nullptr, control.verb, control.json, inputs);
+  // This may be the repetition of a revocation that is still pending.
+  if (result.status().code() == Code::kNotFound)
+    return cover(job, {auth::reach_of(control.verb)}, rules.revision(), result.status());
   if (!result) return finish(job, result.status());
   if (Status s = turns_on ? check_turning_on(rules, force) : Status(); !s.ok())
     return finish(job, s);
-  if (!result->change) return finish(job, Status(), std::move(result->json));
+  if (!result->change)
+    return cover(job, result->coverage, rules.revision(), Status(), std::move(result->json));
   const bool is_limited = rules.mode() == kv::auth::Mode::kOn && !rules.is_root(**user);
   if (is_limited && !std::exchange(job->counted, true)) {
     if (Status s = count_change(**user); !s.ok()) return finish(job, s);
   }
+  const auto on_outcome = [this, job, json = std::move(result->json), coverage = result->coverage,
+                           revision = rules.revision() + 1](const Status& status) {
+    const bool in_time = gate_->parts().clock->now_ms() < job->control->deadline_ms;
+    if (status.reason() == Reason::kRulesChanged && in_time) return begin(job);
+    if (!status.ok()) return finish(job, status);
+    log_revoked_keys(json);
+    cover(job, coverage, revision, status, json);
+  };
   propose_change(gate_, std::move(*result->change), caller, control.deadline_ms,
-                 control.may_forward, [this, job, json = std::move(result->json)](Status status) {
-                   const bool in_time = gate_->parts().clock->now_ms() < job->control->deadline_ms;
-                   if (status.reason() == Reason::kRulesChanged && in_time) return begin(job);
-                   if (status.ok()) log_revoked_keys(json);
-                   finish(job, status, json);
-                 });
+                 control.may_forward, on_outcome);
+}
+
+void AuthVerbs::cover(const JobPtr& job, const auth::Coverage& coverage, uint64_t revision,
+                      const Status& outcome, std::string json) {
+  const kv::StateMachine& machine = *gate_->parts().machine;
+  // During a rolling upgrade, no keyspace follows, and the leader may not know the argument.
+  if (machine.feature_level() < kv::kIdentityLevel) revision = 0;
+  const bool has_work = revision != 0 || coverage.turns_on || coverage.sets_root_password;
+  if (coverage.reach == auth::Reach::kNone || !machine.has_catalog() || !has_work)
+    return finish(job, outcome, std::move(json));
+  uint64_t deadline_ms = job->control->deadline_ms;
+  if (coverage.reach == auth::Reach::kGrants)
+    deadline_ms = std::min(deadline_ms, gate_->parts().clock->now_ms() + kGrantWaitMs);
+  auto on_list = [=, this](ControlOutcome&& listed) {
+    gate_->post([=, this, list = std::move(listed.json)] {
+      const Status covered = auth::check_coverage(coverage, revision, list);
+      finish(job, covered.ok() ? outcome : covered, json);
+    });
+  };
+  const std::string arguments =
+      revision != 0 ? text_of(nlohmann::json{{"rules_revision", revision}}) : "";
+  gate_->parts().raft_thread->control(own_request(Addressee::kCluster, "keyspace.list", arguments,
+                                                  deadline_ms, std::move(on_list)));
 }
 
 Status AuthVerbs::count_change(const kv::auth::User& user) {

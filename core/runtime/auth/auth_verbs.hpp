@@ -1,7 +1,8 @@
 // Runs the verbs `auth.*` on the node that received them.
 //
 // A verb waits for a read barrier, runs against the rules, and proposes its change.  It starts
-// again if the rules have changed in between. Concurrency: [any-thread].  The steps run in
+// again if the rules have changed in between.  In `default`, it then waits for the other keyspaces.
+// Concurrency: [any-thread].  The steps run in
 // the auth queue, see Gate::post().
 #pragma once
 
@@ -18,7 +19,7 @@ namespace kvstore::node::runtime {
 // Returns the Basic credential in the arguments of auth.login, or INVALID.
 Result<std::string> login_credential(const std::string& json);
 
-// Returns the time and the secrets for a change of these rules.
+// Returns the time, the secrets and the kind of store for a change of these rules.
 auth::VerbInputs verb_inputs(const Gate& gate, const kv::auth::Rules& rules);
 
 // Proposes a change of the rules.  `done` runs in the auth queue.
@@ -50,6 +51,9 @@ class AuthVerbs {
   void step(const JobPtr& job);
   void check_members(const JobPtr& job);
   void execute(const JobPtr& job, const kv::auth::Rules& rules, bool turns_on, bool force);
+  // Finishes with `outcome` once the keyspaces have followed this revision of the rules.
+  void cover(const JobPtr& job, const auth::Coverage& coverage, uint64_t revision,
+             const Status& outcome, std::string json = {});
   Status count_change(const kv::auth::User& user);
   Status check_turning_on(const kv::auth::Rules& rules, bool force) const;
   void finish(const JobPtr& job, const Status& status, std::string json = {});

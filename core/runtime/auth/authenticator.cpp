@@ -11,6 +11,7 @@
 #include <fmt/format.h>
 
 #include "base/codec.hpp"
+#include "kv/auth/directory.hpp"
 #include "plugin/slice.hpp"
 #include "runtime/auth/passwords.hpp"
 #include "runtime/auth/tokens.hpp"
@@ -25,20 +26,36 @@ constexpr size_t kBasicBytesMax =
 // A session is extended at most this often per lifetime, so most calls take no lock.
 constexpr uint64_t kExtensionsPerLifetime = 16;
 
+// An issuer may withdraw its key, so its tokens are verified again after this time.
+constexpr uint64_t kOutsideTokenCacheMs = 10'000;
+constexpr size_t kCachedBytesMax = 16 << 10;
+// Every credential has its secret, or a signature, in this many bytes at its end.
+constexpr size_t kTailBytes = 128;
+
 struct CachedCredential {
   uint64_t authenticator = 0;
   std::string text;
   std::string host;     // for a password: it is remembered only for its network
   uint64_t delays = 0;  // for a password: PasswordAttempts::delays()
   uint64_t expires_ms = 0;
-  kv::auth::Caller caller;
-  const char* via = "";
+  uint64_t home_revision = 0;
+  Identified who;  // `user` may be used only if it is a subject
 };
 
-CachedCredential& cache_slot(Bytes text, Bytes host) {
+Bytes tail_of(Bytes text) {
+  return text.substr(text.size() - std::min(text.size(), kTailBytes));
+}
+
+CachedCredential& cache_slot(Bytes text, Bytes host, uint64_t authenticator) {
   thread_local std::vector<CachedCredential> slots(Authenticator::kCacheSlots);
   const std::hash<Bytes> hash;
-  return slots[(hash(text) ^ hash(host)) % slots.size()];
+  return slots[(hash(tail_of(text)) ^ hash(host) ^ authenticator) % slots.size()];
+}
+
+// One for the process, because the password of a cluster user is remembered for all keyspaces.
+Bytes fingerprint_key() {
+  static const std::string key = secure_random(kv::auth::kSecretBytes);
+  return key;
 }
 
 uint64_t next_authenticator_serial() {
@@ -62,29 +79,135 @@ Identified wrong_password() {
   return unidentified("the user name or the password is wrong", Reason::kLoginFailed);
 }
 
-// Looks up the user of an authentic credential.
-Identified identify_caller(const kv::auth::Rules& rules, kv::auth::Caller caller, const char* via) {
+Identified of_user(const kv::auth::User* user, Identified refusal) {
+  if (user != nullptr) refusal.claimed = user->name;
+  return refusal;
+}
+
+Identified users_not_current() {
   Identified out;
-  const Result<const kv::auth::User*> user = rules.authenticate(caller);
-  if (!user) return unidentified(user.status().message(), Reason::kInvalidToken, true);
-  out.user = *user;
+  out.status = {Code::kUnreachable,
+                "this node or this keyspace does not have the newest cluster users yet: try again"};
+  out.may_become_valid = true;
+  return out;
+}
+
+// Looks up the user of an authentic credential.
+Identified identify_caller(const kv::auth::Rules& rules, const kv::auth::Caller& caller,
+                           const char* via) {
+  Identified out;
+  Result<kv::auth::UserPtr> user = rules.authenticate(caller);
+  if (!user) {
+    out.status = user.status();
+    out.may_become_valid = true;
+    return of_user(rules.user_of(caller).get(), std::move(out));
+  }
+  out.user = std::move(*user);
   out.caller = caller;
-  out.caller.rules_revision = rules.revision();
+  out.caller.rules_stamp = rules.stamp();
   out.via = via;
   return out;
 }
 
-Identified identify_principal(const kv::auth::Rules& rules, Bytes principal) {
-  if (!principal.starts_with(kUserPrincipal)) return {};
-  const Bytes name = principal.substr(kUserPrincipal.size());
-  if (const kv::auth::User* user = rules.user(name))
-    return identify_caller(rules, {.user = user->number}, "certificate");
-  return unidentified(fmt::format("the client certificate is for the user '{}', who does not exist",
-                                  name.substr(0, kv::auth::kNameBytesMax)),
-                      Reason::kNone, true);
+// Returns nothing unless these rules have issued the token.  A cluster's secrets never change once
+// they exist.
+std::optional<Identified> identify_issued(const kv::auth::Rules& rules, Bytes cluster_id,
+                                          Bytes token, uint64_t* expires_ms) {
+  const kv::auth::Settings& settings = rules.settings();
+  if (settings.session_secret.empty() || cluster_id.empty()) return std::nullopt;
+  if (!token.starts_with(kServiceKeyPrefix)) {
+    const auto session = open_session_token(token, settings.session_secret, cluster_id);
+    if (!session || session->expires_ms == 0 || session->generation == 0) return std::nullopt;
+    *expires_ms = session->expires_ms;
+    return identify_caller(rules, {session->user, session->generation}, "session");
+  }
+  const std::optional<uint64_t> id = open_service_key(token, settings.secret);
+  if (!id) return std::nullopt;
+  const kv::auth::ServiceKey* record = rules.service_key(*id);
+  if (record == nullptr) {
+    return unidentified(fmt::format("the service key {} was deleted", *id), Reason::kInvalidToken,
+                        true);
+  }
+  if (!secrets_equal(record->sha256, seal::sha256(token))) return std::nullopt;
+  *expires_ms = record->expires_ms;
+  return identify_caller(rules, {.user = record->user, .service_key = *id}, "key");
+}
+
+// The number depends on neither the token nor the node, so leases and retries survive a renewal.
+Identified identify_matches(const kv::auth::Rules& rules, const OutsideToken& token) {
+  kv::auth::Caller caller;
+  const auto has_claim = [&](const kv::auth::Claim& claim) { return token.claims.contains(claim); };
+  for (const auto& [name, user] : rules.users()) {
+    if (user->issuer == token.issuer && std::ranges::all_of(user->claims, has_claim))
+      caller.matched.push_back(user->number);
+  }
+  if (caller.matched.empty()) {
+    return unidentified(
+        "the token is valid, but no user has its claims: see 'kvstore-client user add --issuer'",
+        Reason::kInvalidToken, true);
+  }
+  if (caller.matched.size() > kv::auth::kMatchedUsersMax) {
+    return unidentified(
+        fmt::format("the token has the claims of more than {} users", kv::auth::kMatchedUsersMax),
+        Reason::kInvalidToken, true);
+  }
+  const std::string hash =
+      hmac_sha256(rules.settings().secret, token.issuer + '\0' + token.subject);
+  caller.user = kv::auth::kFirstSubjectId + read_be64(hash.data()) % kv::auth::kFirstSubjectId;
+  return identify_caller(rules, caller, "issuer");
 }
 
 }  // namespace
+
+// The rules in which a credential may be found: the keyspace's own, and those of `default`.
+class Authenticator::Realms {
+ public:
+  Realms(const kv::auth::Rules& rules, const Home* copy)
+      : own(rules), home(rules.admits_cluster_users() ? copy : nullptr), copy_(copy) {}
+
+  bool is_keyspace() const { return copy_ != nullptr; }
+  uint64_t home_revision() const { return copy_ != nullptr ? copy_->rules->revision() : 0; }
+  // Returns true if a refusal may be wrong, and no read barrier of the keyspace would tell.
+  bool may_lack_users() const {
+    const kv::auth::DirectoryState& directory = own.directory_state();
+    return is_keyspace() && own.is_unified() &&
+           (home_revision() < directory.version || directory.first_id == 0);
+  }
+
+  // Turns a user of `home` into the cluster user of the keyspace.
+  Identified admit(Identified who) const {
+    if (!who.status.ok()) return who;
+    kv::auth::Caller& caller = who.caller;
+    const auto convert = [this](uint64_t& id) { id = kv::auth::cluster_id_of(*home->rules, id); };
+    std::ranges::for_each(caller.matched, convert);
+    if (caller.matched.empty()) convert(caller.user);
+    Identified out = identify_caller(own, caller, who.via);
+    const bool may_be_new = own.directory_state().version < home_revision();
+    return out.status.code() == Code::kUnauthenticated && may_be_new ? users_not_current() : out;
+  }
+
+  Identified identify_principal(Bytes principal) const {
+    if (!principal.starts_with(kUserPrincipal)) return {};
+    const Bytes name =
+        principal.substr(kUserPrincipal.size()).substr(0, kv::auth::kNameBytesMax + 1);
+    const kv::auth::User* user = own.user_named(name);
+    if (user != nullptr && kv::auth::is_local_id(user->number))
+      return identify_caller(own, {.user = user->number}, "certificate");
+    if (const kv::auth::User* listed = home != nullptr ? home->rules->user(name) : nullptr)
+      return admit(identify_caller(*home->rules, {.user = listed->number}, "certificate"));
+    Identified out = unidentified(
+        fmt::format("the client certificate is for the user '{}', who does not exist", name),
+        Reason::kNone, true);
+    out.claimed = name;
+    return out;
+  }
+
+  const kv::auth::Rules& own;
+  const Home* const home;  // null unless the keyspace admits cluster users
+
+ private:
+  const Home* const copy_;
+};
 
 std::string basic_credential(Bytes user, Bytes password) {
   return "Basic " + sdk::base64_encode(std::string(user).append(":").append(password));
@@ -93,12 +216,21 @@ std::string basic_credential(Bytes user, Bytes password) {
 Authenticator::Authenticator(Parts parts, uint64_t hash_cost)
     : parts_(std::move(parts)),
       serial_(next_authenticator_serial()),
-      fingerprint_key_(secure_random(kv::auth::kSecretBytes)),
       unknown_user_hash_(make_hash_setting(hash_cost, parts_.etcd_passwords)) {}
 
-Identified Authenticator::identify(const kv::auth::Rules& rules, const kvs_call& call) {
+Identified Authenticator::identify(const kv::auth::Rules& rules, const kvs_call& call,
+                                   const Home* home) {
+  const Realms realms(rules, home);
   const Bytes text = plugin::to_bytes(call.credential);
-  if (text.empty()) return identify_principal(rules, plugin::to_bytes(call.principal));
+  Identified out = text.empty() ? realms.identify_principal(plugin::to_bytes(call.principal))
+                                : identify_credential(realms, call, text);
+  if (out.status.code() == Code::kUnauthenticated && !out.unverified && realms.may_lack_users())
+    return users_not_current();
+  return out;
+}
+
+Identified Authenticator::identify_credential(const Realms& realms, const kvs_call& call,
+                                              Bytes text) {
   const std::optional<Bytes> basic = sdk::after_scheme(text, "basic");
   if (basic && (call.flags & KVS_CALL_SECURE) == 0 && !parts_.allows_plaintext) {
     return unidentified(
@@ -109,31 +241,37 @@ Identified Authenticator::identify(const kv::auth::Rules& rules, const kvs_call&
   const Bytes address = plugin::to_bytes(call.remote_address);
   const Bytes host = basic ? client_host(address) : Bytes();
   const uint64_t delays = basic ? parts_.attempts->delays() : 0;
-  CachedCredential& slot = cache_slot(text, host);
-  if (slot.authenticator == serial_ && slot.caller.rules_revision == rules.revision() &&
-      slot.delays == delays && slot.host == host && secrets_equal(slot.text, text) &&
+  CachedCredential& slot = cache_slot(text, host, serial_);
+  if (slot.authenticator == serial_ && slot.who.caller.rules_stamp == realms.own.stamp() &&
+      slot.home_revision == realms.home_revision() && slot.delays == delays && slot.host == host &&
+      secrets_equal(tail_of(slot.text), tail_of(text)) && slot.text == text &&
       (slot.expires_ms == 0 || parts_.wall_ms() < slot.expires_ms))
-    return identify_caller(rules, slot.caller, slot.via);
+    return slot.who.token ? slot.who : identify_caller(realms.own, slot.who.caller, slot.who.via);
 
   const uint64_t wall_ms = parts_.wall_ms();
   uint64_t expires_ms = 0;
   const std::optional<Bytes> session = sdk::after_scheme(text, "session");
   Identified out =
-      basic ? identify_password(rules, *basic, address)
+      basic ? identify_password(realms, *basic, address)
       : session
-          ? identify_and_extend(rules, *session, &expires_ms)
-          : identify_token(rules, sdk::after_scheme(text, "bearer").value_or(text), &expires_ms);
-  if (expires_ms != 0 && wall_ms >= expires_ms)
-    return unidentified("the token has expired: get a new one", Reason::kInvalidToken);
+          ? identify_and_extend(realms, *session, &expires_ms)
+          : identify_token(realms, sdk::after_scheme(text, "bearer").value_or(text), &expires_ms);
+  if (expires_ms != 0 && wall_ms >= expires_ms) {
+    return of_user(out.user.get(),
+                   unidentified("the token has expired: get a new one", Reason::kInvalidToken));
+  }
+  if (out.token) expires_ms = std::min(out.token->expires_ms, wall_ms + kOutsideTokenCacheMs);
   // The size limit excludes a credential that is padded with spaces.
-  if (out.status.ok() && text.size() < 2 * kBasicBytesMax)
-    slot = {serial_, std::string(text), std::string(host), delays, expires_ms, out.caller, out.via};
+  if (out.status.ok() && text.size() < (out.token ? kCachedBytesMax : 2 * kBasicBytesMax))
+    slot = {serial_, std::string(text), std::string(host),
+            delays,  expires_ms,        realms.home_revision(),
+            out};
   return out;
 }
 
-Identified Authenticator::identify_and_extend(const kv::auth::Rules& rules, Bytes token,
+Identified Authenticator::identify_and_extend(const Realms& realms, Bytes token,
                                               uint64_t* expires_ms) {
-  Identified out = identify_token(rules, token, expires_ms);
+  Identified out = identify_token(realms, token, expires_ms);
   if (*expires_ms == 0 || !token.starts_with(kSessionPrefix)) return out;
   const uint64_t id = read_be64(seal::sha256(token).data()), wall_ms = parts_.wall_ms();
   *expires_ms = std::max(*expires_ms, sessions_.expires_ms(id));
@@ -147,33 +285,46 @@ Identified Authenticator::identify_and_extend(const kv::auth::Rules& rules, Byte
   return out;
 }
 
-Identified Authenticator::identify_token(const kv::auth::Rules& rules, Bytes token,
+Identified Authenticator::identify_token(const Realms& realms, Bytes token,
                                          uint64_t* expires_ms) const {
-  // A cluster's secrets never change once they exist.  From then on, a wrong tag is final.
-  const std::string& secret = rules.settings().session_secret;
+  if (std::ranges::count(token, '.') == 2) return identify_subject(realms, token);
   const std::string cluster_id = parts_.cluster_id();
-  if (secret.empty() || cluster_id.empty()) return foreign_token(has_token_format(token));
-  if (token.starts_with(kServiceKeyPrefix)) return identify_key(rules, token, expires_ms);
-  const std::optional<Session> session = open_session_token(token, secret, cluster_id);
-  if (!session || session->expires_ms == 0 || session->generation == 0) return foreign_token();
-  *expires_ms = session->expires_ms;
-  return identify_caller(rules, {session->user, session->generation}, "session");
+  if (auto own = identify_issued(realms.own, cluster_id, token, expires_ms)) return *own;
+  if (const Home* home = realms.home) {
+    if (auto listed = identify_issued(*home->rules, home->cluster_id, token, expires_ms))
+      return realms.admit(*listed);
+  }
+  // A wrong tag is final, unless there are secrets that this node may not have yet.
+  const bool may_lack_secret =
+      realms.is_keyspace() || cluster_id.empty() || realms.own.settings().session_secret.empty();
+  return foreign_token(may_lack_secret && has_token_format(token));
 }
 
-Identified Authenticator::identify_key(const kv::auth::Rules& rules, Bytes key,
-                                       uint64_t* expires_ms) const {
-  const std::optional<uint64_t> id = open_service_key(key, rules.settings().secret);
-  if (!id) return foreign_token();
-  const kv::auth::ServiceKey* record = rules.service_key(*id);
-  if (record == nullptr)
-    return unidentified("the service key was deleted", Reason::kInvalidToken, true);
-  if (!secrets_equal(record->sha256, seal::sha256(key))) return foreign_token();
-  *expires_ms = record->expires_ms;
-  return identify_caller(rules, {.user = record->user, .service_key = *id}, "key");
+Identified Authenticator::identify_subject(const Realms& realms, Bytes token) const {
+  if (!parts_.check_outside_token) {
+    return unidentified("this node accepts no tokens of outside issuers: see auth.issuers",
+                        Reason::kInvalidToken);
+  }
+  Result<OutsideToken> verified = parts_.check_outside_token(token, parts_.wall_ms());
+  Identified out;
+  if (!verified) {
+    out.status = verified.status();
+    return out;
+  }
+  if (!realms.is_keyspace()) {
+    out = identify_matches(realms.own, *verified);
+  } else if (realms.home != nullptr) {
+    out = realms.admit(identify_matches(*realms.home->rules, *verified));
+  } else {
+    out = unidentified("this keyspace admits no cluster users: see 'kvstore-client auth unify'",
+                       Reason::kInvalidToken, true);
+  }
+  verified->claims.clear();
+  out.token = std::make_shared<const OutsideToken>(std::move(*verified));
+  return out;
 }
 
-Identified Authenticator::identify_password(const kv::auth::Rules& rules, Bytes encoded,
-                                            Bytes address) {
+Identified Authenticator::identify_password(const Realms& realms, Bytes encoded, Bytes address) {
   if (encoded.size() > kBasicBytesMax) return wrong_password();
   const std::string pair = sdk::base64_decode(encoded).value_or("");
   const size_t colon = pair.find(':');
@@ -182,18 +333,46 @@ Identified Authenticator::identify_password(const kv::auth::Rules& rules, Bytes 
   if (password.empty() ? !parts_.etcd_passwords : !kv::auth::is_valid_password(password))
     return wrong_password();
 
-  const kv::auth::User* user = rules.user(name);
+  const kv::auth::User* local = realms.own.user(name);
+  const kv::auth::User* listed = realms.home != nullptr ? realms.home->rules->user(name) : nullptr;
+  const auto attempt = [&](bool is_local) {
+    const kv::auth::User* user = is_local ? local : listed;
+    Identified out = try_password(user, is_local ? parts_.group : 0, pair, address);
+    if (!out.status.ok()) return of_user(user, std::move(out));
+    if (is_local) return identify_caller(realms.own, out.caller, "password");
+    return realms.admit(identify_caller(*realms.home->rules, out.caller, "password"));
+  };
+  const auto has_password = [](const auto* user) { return user && !user->password_hash.empty(); };
+  if (!has_password(local) || !has_password(listed)) return attempt(!has_password(listed));
+  // Two users have this name.  If they have the same password too, it means what a certificate
+  // does.
+  const bool is_local_first = realms.own.user_named(name) == local;
+  Identified first = attempt(is_local_first);
+  const Reason reason = first.status.reason();
+  if (first.unverified || (reason != Reason::kLoginFailed && reason != Reason::kTooManyLogins))
+    return first;
+  Identified second = attempt(!is_local_first);
+  return second.status.reason() == Reason::kLoginFailed && !second.unverified ? first : second;
+}
+
+// On success, only `caller` is set.
+Identified Authenticator::try_password(const kv::auth::User* user, uint64_t group, Bytes pair,
+                                       Bytes address) {
+  const Bytes name = pair.substr(0, pair.find(':')), password = pair.substr(name.size() + 1);
   const std::string hash = user != nullptr ? user->password_hash : "";
   // A login in one keyspace must not end the delay of a user of the same name in another.
-  const std::string scope = parts_.group == 0 ? "" : ':' + std::to_string(parts_.group);
+  const std::string scope = group == 0 ? "" : ':' + std::to_string(group);
   // A wrong password may be the correct one of the next hash.
   PasswordAttempt attempt{client_network(address), std::string(name) + scope,
-                          hmac_sha256(fingerprint_key_, hash + '\0' + pair), hash,
+                          hmac_sha256(fingerprint_key(), (hash + '\0').append(pair)), hash,
                           std::string(client_host(address))};
   const PasswordAttempts::Outcome outcome = parts_.attempts->begin(attempt, parts_.now_ms());
-  if (outcome.kind == PasswordAttempts::Outcome::kRemembered && user != nullptr)
-    return identify_caller(rules, {user->number, user->generation}, "password");
-  Identified out = wrong_password();
+  Identified out;
+  if (outcome.kind == PasswordAttempts::Outcome::kRemembered && user != nullptr) {
+    out.caller = {user->number, user->generation};
+    return out;
+  }
+  out = wrong_password();
   if (outcome.kind == PasswordAttempts::Outcome::kDelayed) {
     out.status = {Code::kBusy,
                   fmt::format("too many failed logins from this network: try again in {} ms",

@@ -73,6 +73,9 @@ bool is_served_without_mirror(const kv::MirrorState& copy, const kv::auth::Rules
 
 Status audit_verdict(const AuditRecord& audit, const Verdict& verdict) {
   if (!verdict.user.empty()) audit.set_user(verdict.user, verdict.via);
+  if (!verdict.claimed.empty()) audit.set_claimed_user(verdict.claimed);
+  if (const auto& token = verdict.token)
+    audit.set_subject(token->issuer, token->subject, verdict.caller.user);
   audit.would_refuse(verdict.would_refuse);
   return verdict.status.ok() ? audit.admit() : verdict.status;
 }
@@ -101,7 +104,7 @@ Gate::Gate(Parts parts, AuthOptions options)
       authenticator_(
           {[this] { return parts_.clock->now_ms(); }, [this] { return parts_.clock->wall_ms(); },
            parts_.cluster_id, options_.session_ms, &parts_.shared->attempts, parts_.group,
-           options_.etcd_passwords, options_.allows_plaintext},
+           options_.etcd_passwords, options_.allows_plaintext, options_.check_outside_token},
           options_.hash_cost),
       first_catch_up_(parts_.catching_up, parts_.clock->now_ms()) {}
 
@@ -109,11 +112,19 @@ kv::auth::RulesPtr& Gate::thread_rules() const {
   // An event loop serves all keyspaces in turn.
   thread_local std::array<std::pair<uint64_t, kv::auth::RulesPtr>, kCachedGates> cache;
   auto& [owner, rules] = cache[serial_ % kCachedGates];
-  if (owner != serial_ || rules->revision() < parts_.machine->rules_revision()) {
+  if (owner != serial_ || rules->stamp() < parts_.machine->rules_stamp()) {
     rules = parts_.machine->rules();
     owner = serial_;
   }
   return rules;
+}
+
+const Home* Gate::home() const {
+  if (parts_.group == 0) return nullptr;
+  thread_local std::pair<uint64_t, std::shared_ptr<const Home>> cached;
+  if (const uint64_t serial = parts_.shared->home_serial; cached.first != serial)
+    cached = {serial, parts_.shared->home.load()};
+  return cached.second.get();
 }
 
 Verdict Gate::judge(const kvs_call& call, const Access& access, bool after_barrier) {
@@ -156,10 +167,12 @@ Verdict Gate::judge(const kvs_call& call, const Access& access, bool after_barri
 
 void Gate::judge_user(const kv::auth::Rules& rules, const kvs_call& call, const Access& access,
                       Verdict* verdict) {
-  Identified who = authenticator_.identify(rules, call);
+  Identified who = authenticator_.identify(rules, call, home());
   const bool refuses = access.login || (enforces(rules) && !access.probe);
   const bool observes = rules.mode() == kv::auth::Mode::kObserve && !access.probe;
   verdict->unverified = std::move(who.unverified);
+  verdict->token = std::move(who.token);
+  verdict->claimed = std::move(who.claimed);
   // Even if nothing is refused here, the cluster may already have turned auth on.  Certificates
   // without a user are normal while auth is off, so they must not cost a barrier.
   verdict->pending = who.may_become_valid && (refuses || call.credential.len != 0);
@@ -220,11 +233,21 @@ Status Gate::check_age(const kv::auth::Rules& rules, const Verdict& verdict,
           Reason::kTooStale};
 }
 
+// Nothing can revoke one member of a group, so the expiry of its token must end its reads.
+Status Gate::check_open_read(const kv::auth::Rules& rules, const Verdict& verdict,
+                             const Access& access) const {
+  if (verdict.token && enforces(rules) && parts_.clock->wall_ms() >= verdict.token->expires_ms)
+    return {Code::kUnauthenticated, "the token has expired: get a new one", Reason::kInvalidToken};
+  return check_age(rules, verdict, access);
+}
+
 // Returns true if the cluster may have revoked the caller's access too long ago.
 bool Gate::may_miss_changes(const kv::auth::Rules& rules, const Verdict& verdict) const {
   // Once root exists, a single change turns auth on.  A crash can also undo applied changes.
-  const bool may_be_on = rules.user(kv::auth::kRootName) != nullptr ||
-                         parts_.machine->applied_index() < rules_change_index_;
+  const bool may_be_on =
+      rules.user(kv::auth::kRootName) != nullptr ||
+      (home() != nullptr && home()->rules->user(kv::auth::kRootName) != nullptr) ||
+      parts_.machine->applied_index() < rules_change_index_;
   if (!may_be_on || is_fresh(options_.stale_ms_max)) return false;
   // No change of the rules revokes root's certificate.
   if (verdict.caller.generation == 0 && is_root_without_key(rules, verdict.caller)) return false;
@@ -245,11 +268,11 @@ void Gate::count(const Verdict& verdict) const {
 
 Status Gate::recheck(const kv::auth::Rules& rules, Verdict* verdict, const Access& access) const {
   if (awaits_administrator(rules)) return no_administrator(options_);
-  if (Status s = access.local_state ? check_age(rules, *verdict, access) : Status(); !s.ok())
+  if (Status s = access.local_state ? check_open_read(rules, *verdict, access) : Status(); !s.ok())
     return s;
   if (rules.mode() == kv::auth::Mode::kOff) return Status();
   if (rules.mode() == kv::auth::Mode::kObserve && !verdict->would_refuse.ok()) return Status();
-  const Result<const kv::auth::User*> user = rules.authenticate(verdict->caller);
+  const Result<kv::auth::UserPtr> user = rules.authenticate(verdict->caller);
   Status refusal = user ? authorize(rules, **user, verdict->caller, access) : user.status();
   if (rules.mode() == kv::auth::Mode::kOn) {
     metrics_.refused(refusal.code(), refusal.reason());
@@ -267,6 +290,8 @@ Status Gate::recheck(kv::View* view, Verdict* verdict, const Access& access) con
 }
 
 bool Gate::awaits_administrator(const kv::auth::Rules& rules) const {
+  // A restore drops the directory, and the cluster may be stricter than the backup.
+  if (parts_.group != 0 && rules.is_unified() && rules.directory_state().changes == 0) return true;
   if (options_.required) return rules.mode() != kv::auth::Mode::kOn;
   return options_.inherited_mode != kv::auth::Mode::kOff && rules.revision() == 0;
 }

@@ -94,7 +94,7 @@ class Gate {
   bool defer(const kvs_call& call, const Access& access, uint64_t bytes, Verdict* verdict,
              std::function<void(Verdict)> done);
 
-  // ---- Checks of requests that were admitted.  Expiry times are not checked again.
+  // ---- Checks of requests that were admitted.  Only an outside token expires here.
 
   Status recheck(const kv::auth::Rules& rules, Verdict* verdict, const Access& access) const;
   Status recheck(Verdict* verdict, const Access& access) const {
@@ -104,17 +104,20 @@ class Gate {
   Status recheck(kv::View* view, Verdict* verdict, const Access& access) const;
   // Returns UNREACHABLE if the rules may be too old for an open read.  See auth.stale_ms_max.
   Status recheck_age(const Verdict& verdict) const {
-    return check_age(*thread_rules(), verdict, {.local_state = true});
+    return check_open_read(*thread_rules(), verdict, {.local_state = true});
   }
 
   // ---- State of the node
 
   // Returns true if requests without a user are refused.
   bool enforces() const { return enforces(*thread_rules()); }
-  // Returns true if auth.required is set and the rules are not on yet, or if the keyspace has not
-  // inherited its first rules yet.
+  // Returns true if auth.required is set and the rules are not on yet, or if the keyspace does not
+  // have its first rules or its directory yet.
   bool awaits_administrator() const { return awaits_administrator(*thread_rules()); }
   bool awaits_administrator(const kv::auth::Rules& rules) const;
+  // Returns this thread's reference to the newest copy of `default`, or null in `default`.  The
+  // next call may replace it.
+  const Home* home() const;
   FirstCatchUp& first_catch_up() { return first_catch_up_; }
   bool catching_up() const { return first_catch_up_.is_pending(); }
   // The log has a change of the rules at this index.  Call it before the first request.
@@ -167,7 +170,7 @@ class Gate {
     return rules.mode() == kv::auth::Mode::kOn || awaits_administrator(rules);
   }
   // Returns the number under which the user shares the limits of the process.
-  uint64_t share_of(uint64_t user) const { return user | parts_.group << 40; }
+  uint64_t share_of(uint64_t user) const { return user + parts_.group * 0x9E37'79B9'7F4A'7C15; }
   std::string waiting_source(const kvs_call& call, const Verdict& verdict) const;
   void judge_user(const kv::auth::Rules& rules, const kvs_call& call, const Access& access,
                   Verdict* verdict);
@@ -175,6 +178,8 @@ class Gate {
   void caught_up(uint64_t fresh_ms);
   Status check_age(const kv::auth::Rules& rules, const Verdict& verdict,
                    const Access& access) const;
+  Status check_open_read(const kv::auth::Rules& rules, const Verdict& verdict,
+                         const Access& access) const;
   bool may_miss_changes(const kv::auth::Rules& rules, const Verdict& verdict) const;
   static Queue queue_of(const kvs_call& call, const Verdict& verdict);
   void overflow(Queue queue, Verdict* verdict) const;

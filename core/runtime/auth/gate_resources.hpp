@@ -2,9 +2,14 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <cstdint>
+#include <memory>
+#include <utility>
 
+#include "base/shared_value.hpp"
 #include "node/ports.hpp"
+#include "runtime/auth/authenticator.hpp"
 #include "runtime/auth/login_thread.hpp"
 #include "runtime/auth/password_attempts.hpp"
 #include "runtime/auth/shared_budget.hpp"
@@ -28,7 +33,20 @@ struct GateResources {
     return {{{all, source}, {all, source}, {all, source}, {all, all}}};
   }
 
-  explicit GateResources(Clock* clock) : login([clock] { return clock->now_ms(); }) {}
+  explicit GateResources(Clock* clock) : login([clock] { return clock->now_ms(); }) {
+    set_home({});
+  }
+
+  // Only one thread may call it.
+  void set_home(Home next) {
+    if (next.rules == nullptr || (home.load() != nullptr && *home.load() == next)) return;
+    home.store(std::make_shared<const Home>(std::move(next)));
+    static std::atomic<uint64_t> last_serial{0};
+    home_serial = ++last_serial;
+  }
+
+  SharedValue<Home> home;
+  std::atomic<uint64_t> home_serial{0};  // changes after `home`, and is cheaper to read
 
   Budgets waiting = budgets(kUnitsMax, kSourceUnitsMax);
   Budgets blocked = budgets(kBlockedThreadsMax, kSourceBlockedThreadsMax);

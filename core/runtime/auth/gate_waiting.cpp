@@ -115,7 +115,8 @@ void Gate::await_catch_up(const WaitingPtr& w) {
 void Gate::after_barrier(const WaitingPtr& w) {
   w->verdict = judge(w->call.get(), w->access, w->barrier == Code::kOk);
   // A cluster without users ignores passwords.
-  const bool ignored = w->verdict.status.ok() && thread_rules()->users().empty();
+  const bool ignored = w->verdict.status.ok() && thread_rules()->users().empty() &&
+                       thread_rules()->directory().users.empty();
   if (!w->verdict.unverified || ignored) return finish(w);
   const uint64_t begin_ms = parts_.clock->now_ms();
   const uint64_t end_ms =
@@ -136,10 +137,15 @@ void Gate::after_barrier(const WaitingPtr& w) {
 void Gate::verify_password(const WaitingPtr& w) {
   // An earlier job may have verified the same password, or started a delay.
   w->verdict = judge(w->call.get(), w->access, w->barrier == Code::kOk);
-  if (!w->verdict.unverified) return;
-  metrics_.hashed();
-  if (authenticator_.verify(*w->verdict.unverified))
-    w->verdict = judge(w->call.get(), w->access, w->barrier == Code::kOk);
+  // In a keyspace, a local user and a cluster user may have the same name.
+  for (int users = parts_.group == 0 ? 1 : 2; users != 0 && w->verdict.unverified; --users) {
+    metrics_.hashed();
+    const bool is_correct = authenticator_.verify(*w->verdict.unverified);
+    Verdict next = judge(w->call.get(), w->access, w->barrier == Code::kOk);
+    // The failure that starts a delay is still reported as a wrong password.
+    if (!is_correct && next.status.reason() == Reason::kTooManyLogins) return;
+    w->verdict = std::move(next);
+  }
 }
 
 void Gate::finish(const WaitingPtr& w) {

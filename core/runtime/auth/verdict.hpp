@@ -8,6 +8,7 @@
 #include <kvstore/abi/api.h>
 
 #include "kv/auth/rules.hpp"
+#include "runtime/auth/outside_token.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -41,7 +42,9 @@ struct Verdict {
   // The authenticated user, also if the request is denied.
   kv::auth::Caller caller;
   std::string user;      // empty: anonymous
-  const char* via = "";  // "session", "key", "password" or "certificate"
+  const char* via = "";  // "session", "key", "password", "certificate" or "issuer"
+  std::shared_ptr<const OutsideToken> token;  // if the caller has sent a valid one
+  std::string claimed;                        // the user whose credential was refused
   // The user's number if the user has only a share of each limit.  0: root, or auth is not on.
   uint64_t limited_user = 0;
   // A refusal that is only audited: in Mode::kObserve, of a probe, or without a quorum.

@@ -221,6 +221,8 @@ kvs_origin origin_to_abi(const kv::Origin& origin, const kv::auth::Rules& rules)
   out.time_ms = origin.time_ms;
   out.user_id = origin.user;
   if (const auto* user = rules.user(origin.user)) out.user = plugin::to_slice(user->name);
+  // Only the audit log has its name.  No user has a colon in the name.
+  if (kv::auth::is_subject_id(origin.user)) out.user = plugin::to_slice(Bytes("outside:subject"));
   return out;
 }
 

@@ -199,7 +199,7 @@ void abort_upload(Engine::Frontend* frontend, uint64_t id, const kv::auth::Calle
   Engine& engine = frontend->engine();
   // This must also work at the user's share, and after the credential was revoked.
   Verdict unlimited;
-  unlimited.caller.user = owner.user;
+  unlimited.caller = {.user = owner.user, .matched = owner.matched};
   Result<ProposalPtr> abort = make_proposal(frontend, kv::Command(kv::UploadAbort{id}), unlimited,
                                             engine.gate().deadline_ms(kvs_call{}), call_flags,
                                             [](const ProposalOutcome&) {});

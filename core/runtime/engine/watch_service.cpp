@@ -272,7 +272,7 @@ bool WatchService::wait(bool more, std::vector<Command>* commands) {
   const auto has_work = [&] {
     // Set the flag before every check: advanced() clears it even if the revision is not new.
     sleeping_.store(true);
-    const bool advanced = revision_.load() > seen_ || machine_->rules_revision() > rules_seen_;
+    const bool advanced = revision_.load() > seen_ || machine_->rules_stamp() > rules_seen_;
     return stopping_ || !commands_.empty() || (hub_.size() != 0 && advanced);
   };
   if (!more) {
@@ -353,7 +353,7 @@ void WatchService::end(kvs_watch* watch, Code code, uint64_t revision) {
 }
 
 Status WatchService::check_access(kvs_watch* watch) {
-  const uint64_t revision = machine_->rules_revision();
+  const uint64_t revision = machine_->rules_stamp();
   if (watch->checked == revision) return Status();
   Status status = gate_->recheck(&watch->verdict, {.range = &watch->options.range});
   if (status.ok()) watch->checked = revision;
@@ -380,7 +380,7 @@ bool WatchService::may_deliver(kvs_watch* watch, uint64_t first, uint64_t last) 
 
 // Also ends the watches that have no changes to deliver.
 void WatchService::end_refused_watches() {
-  const uint64_t revision = machine_->rules_revision();
+  const uint64_t revision = machine_->rules_stamp();
   if (std::exchange(rules_seen_, revision) == revision) return;
   for (const auto& [id, watch] : open_) {
     if (watch->watcher == nullptr || watch->ended) continue;

@@ -28,6 +28,8 @@ ReplicaOptions replica_options(const ReplicaOptions& home, const Keyspace& keysp
   options.metrics = nullptr;
   options.metrics_text = [] { return std::string(); };
   options.auth.inherited_mode = keyspace.auth_mode;
+  options.auth.is_born_unified = keyspace.is_born_unified();
+  options.auth.inherited_hash = keyspace.root_password_hash;
   if (keyspace.auth_mode != kv::auth::Mode::kOff)
     options.auth.root_password_hash = keyspace.root_password_hash;
   return options;
@@ -130,7 +132,10 @@ void HostedReplica::after_round(const Node& node) {
   const bool has_view =
       unreported_ && !replica_.engine()->gate().awaits_administrator(*applied.rules);
   const uint64_t now_ms = shared_.services->clock.now_ms();
-  if (!has_view && now_ms < next_progress_ms_) return;
+  // A change of the cluster's users is acknowledged only after this report.
+  const uint64_t directory_version = applied.rules->directory_state().version;
+  const bool has_followed = progress_ && progress_->directory_version != directory_version;
+  if (!has_view && !has_followed && now_ms < next_progress_ms_) return;
   next_progress_ms_ = now_ms + kProgressIntervalMs;
   // The files may have garbage, and the data may be compressed.
   const uint64_t data_bytes = applied.stored_bytes + applied.history_bytes;
@@ -149,6 +154,8 @@ void HostedReplica::after_round(const Node& node) {
                                  !applied.mirror || applied.mirror->is_primary(),
                                  node.integrity().worst(),
                                  applied.quota_version,
+                                 directory_version,
+                                 applied.rules->is_unified(),
                                  node.health().alarms(),
                                  node.health().one_way_link()};
   if (std::exchange(progress_, progress) != progress)

@@ -220,6 +220,8 @@ void ReplicaRegistry::end_calls() const {
 // ---- Events
 
 void ReplicaRegistry::on_topology(const TopologyPtr& topology) {
+  services_->gate_resources.set_home(
+      {topology->rules, cluster_id_text(topology->self.cluster), topology->self.version_min});
   std::lock_guard lock(mutex_);
   topology_ = topology;
   for (const auto& [id, replica] : running_) replica->on_topology(topology);

@@ -12,9 +12,11 @@ uint64_t refill_ns(uint64_t tokens, uint64_t per_second) {
 }
 
 bool has_named_role(const kv::auth::Rules& rules, Bytes user_name, Bytes role_name) {
-  const kv::auth::User* user = rules.user(user_name);
-  const kv::auth::Role* role = rules.role(role_name);
-  return user != nullptr && role != nullptr && std::ranges::count(user->roles, role->number) != 0;
+  const kv::auth::User* user = rules.user_named(user_name);
+  return user != nullptr && std::ranges::any_of(user->roles, [&](uint64_t number) {
+           const kv::auth::Role* role = rules.role(number);
+           return role != nullptr && role->name == role_name;
+         });
 }
 
 }  // namespace

@@ -10,6 +10,7 @@
 #include "controller/replicas/replica_link.hpp"
 #include "data_dir/layout.hpp"
 #include "kv/apply/state_machine.hpp"
+#include "kv/auth/directory.hpp"
 #include "kv/commands/command_codec.hpp"
 #include "node/auth/verbs.hpp"
 #include "runtime/auth/tokens.hpp"
@@ -31,7 +32,9 @@ Status write_first_entry(const raft::Entry& entry, plugin::LogStore* log) {
 // Returns the change that makes restored rules as strict as those of a new keyspace.  If it left
 // that to the running replica, the keyspace would be open until then.
 kv::auth::Change inherit_access(const kv::auth::Rules& rules, const Keyspace& keyspace) {
+  if (keyspace.is_born_unified()) return *kv::auth::unifying_change(rules, keyspace.auth_mode, {});
   auth::VerbInputs inputs;
+  inputs.is_keyspace = true;
   inputs.secret = secure_random(kv::auth::kSecretBytes);
   inputs.session_secret = secure_random(kv::auth::kSecretBytes);
   inputs.password_hash = keyspace.root_password_hash;

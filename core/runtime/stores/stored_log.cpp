@@ -15,9 +15,7 @@ kvs_log_id to_abi(raft::LogId id) {
 }
 
 bool changes_rules(const raft::Entry& entry) {
-  if (entry.kind != raft::EntryKind::kCommand) return false;
-  const Result<kv::DecodedCommand> decoded = kv::decode_command(entry.data.view());
-  return decoded && std::holds_alternative<kv::auth::Change>(decoded->command);
+  return entry.kind == raft::EntryKind::kCommand && kv::is_rules_change(entry.data.view());
 }
 
 }  // namespace

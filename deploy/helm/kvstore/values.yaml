@@ -25,6 +25,13 @@ etcdApi: false
 encryption:
   # A Secret whose entry "key" has 32 bytes in base64. It is fixed at creation.
   secretName: ""
+# Let pods log in with the token of their service account.
+serviceAccounts:
+  enabled: false
+  # As "kubectl get --raw /.well-known/openid-configuration" shows it.
+  issuer: https://kubernetes.default.svc.cluster.local
+  # The audience that a pod must request. By default, it is NAME.NAMESPACE of this cluster.
+  audience: ""
 # Settings as for kvstore-server --set, such as history.keep_ms: 2h.
 config: {}
 service:
@@ -50,7 +57,7 @@ backup:
   rclone: null
   # Back up only this keyspace. By default, the backup has all.
   keyspace: ""
-  # A Secret with a service key in the entry "token", and in KEYSPACE.token for each further keyspace. By default, the agent is root.
+  # A Secret with a service key in the entry "token", and in KEYSPACE.token for each separate keyspace. By default, the agent is root.
   tokenSecretName: ""
   # A Secret whose entry "key" encrypts the backup. An encrypted cluster needs it, or allowPlaintext.
   keySecretName: ""

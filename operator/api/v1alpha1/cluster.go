@@ -71,6 +71,8 @@ type ClusterSpec struct {
 	EtcdAPI bool `json:"etcdApi,omitempty"`
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="is fixed at creation"
 	Encryption *Encryption `json:"encryption,omitempty"`
+	// Let pods log in with the token of their service account.
+	ServiceAccounts *ServiceAccounts `json:"serviceAccounts,omitempty"`
 	// Settings as for kvstore-server --set, such as history.keep_ms: 2h.
 	// +kubebuilder:validation:MaxProperties=100
 	// +kubebuilder:validation:XValidation:rule="self.all(k, !k.matches('^(node_id|cluster_name|zone|leader_zones|bind_address|advertise_address|data_dir|bootstrap|peers|initial_members|hold_feature_level|tls|encryption|membership)([.]|$)|^auth([.]required|$)'))",message="must not set names, zones, addresses, data_dir, bootstrap, hold_feature_level, tls, encryption, auth.required or membership"
@@ -156,6 +158,16 @@ type IssuerRef struct {
 type Encryption struct {
 	// A Secret whose entry "key" has 32 bytes in base64.
 	SecretName Name `json:"secretName"`
+}
+
+// ServiceAccounts describes the tokens that the members accept.
+type ServiceAccounts struct {
+	// The issuer that "kubectl get --raw /.well-known/openid-configuration" shows.
+	// +kubebuilder:default="https://kubernetes.default.svc.cluster.local"
+	// +kubebuilder:validation:MinLength=1
+	Issuer string `json:"issuer,omitempty"`
+	// The audience that a pod must request. By default, it is NAME.NAMESPACE of this cluster.
+	Audience string `json:"audience,omitempty"`
 }
 
 // PodTemplate has the settings of the members' pods.

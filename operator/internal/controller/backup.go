@@ -60,7 +60,9 @@ func (o *operator) reconcileBackup(ctx context.Context, backup *api.KvstoreBacku
 	keyspaces, success := []string{""}, "the agent stores the changes of "+backup.Status.Scope
 	if backup.Spec.OnlyKeyspace() == "" {
 		keyspaces = append([]string{"default"}, s.Status.Keyspaces...)
-		for _, name := range s.Status.Keyspaces { // one that refuses must not stop the others
+		err = o.widenAgentRole(ctx, s, backup)
+		// Only a separate keyspace needs a user of its own. One that refuses must not stop the others.
+		for _, name := range s.Status.Keyspaces {
 			err = cmp.Or(err, o.createAgentUser(ctx, s, backup, "/keyspaces/"+name))
 		}
 	}
@@ -156,15 +158,42 @@ func (o *operator) prepareBackup(ctx context.Context, s *session, backup *api.Kv
 	return o.createAgentUser(ctx, s, backup, prefix)
 }
 
+// widenAgentRole gives the agent's user its rights in all present and future keyspaces. A standby gets the role from its source.
+func (o *operator) widenAgentRole(ctx context.Context, s *session, backup *api.KvstoreBackup) error {
+	if s.Status.FeatureLevel < kvstore.IdentityLevel {
+		return nil
+	}
+	const path = "/auth/roles/" + string(objects.Backup)
+	var role struct {
+		IsClusterWide bool `json:"cluster_wide"`
+	}
+	if err := s.do(ctx, http.MethodGet, path, nil, &role); err != nil || role.IsClusterWide {
+		return err
+	}
+	if err := s.do(ctx, http.MethodPut, path, map[string]any{"exists": true, "cluster_wide": true}, nil); err != nil {
+		if failure, ok := errors.AsType[*kvstore.Error](err); ok && failure.Code == "standby" {
+			return nil
+		}
+		return fmt.Errorf("cannot make the role %s cluster-wide: %w", objects.Backup, err)
+	}
+	o.acted(ctx, backup, "Configuring", "making the role %s cluster-wide, because the agent backs up all keyspaces", objects.Backup)
+	return nil
+}
+
 func (o *operator) createAgentUser(ctx context.Context, s *session, backup *api.KvstoreBackup, prefix string) error {
 	const name = string(objects.Backup)
-	if err := s.do(ctx, http.MethodGet, prefix+"/auth/users/"+name, nil, nil); kvstore.StatusOf(err) != http.StatusNotFound {
+	var user struct {
+		IsClusterUser bool `json:"cluster_user"`
+		Roles         []string
+	}
+	err := s.do(ctx, http.MethodGet, prefix+"/auth/users/"+name, nil, &user)
+	if lacksRole := user.IsClusterUser && len(user.Roles) == 0; !lacksRole && kvstore.StatusOf(err) != http.StatusNotFound {
 		return err
 	}
 	role := map[string]any{"capabilities": []string{"backup"}, "permissions": []map[string]any{
 		{"all": true, "access": []string{"read"}}, {"prefix": "_kvstore/backup/", "access": []string{"read", "write"}},
 	}}
-	err := s.do(ctx, http.MethodPut, prefix+"/auth/roles/"+name, role, nil)
+	err = s.do(ctx, http.MethodPut, prefix+"/auth/roles/"+name, role, nil)
 	if err == nil {
 		err = s.do(ctx, http.MethodPut, prefix+"/auth/users/"+name, map[string]any{"roles": []string{name}}, nil)
 	}

@@ -35,10 +35,11 @@ type Member struct {
 	SilentMs          int64 `json:"silent_ms"` // 0 also if the leader has never heard from it
 }
 
-// The feature levels that bring keyspaces, and with which every leader has POST /cluster/rebuild.
+// The feature levels that bring keyspaces, POST /cluster/rebuild on every leader, and cluster users.
 const (
 	KeyspacesLevel = 10
 	RebuildLevel   = 16
+	IdentityLevel  = 20
 )
 
 // Keyspace is the response to GET /keyspaces/NAME.

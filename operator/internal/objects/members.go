@@ -82,6 +82,9 @@ func (c Cluster) serverPod(component, node, file string) *pod {
 	settings := &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: c.Name}}
 	p.flag("config", p.mount("config", secretsPath+"config", corev1.VolumeSource{ConfigMap: settings})+"/"+file)
 	p.mountSecret("tls", c.SecretName(Members))
+	if c.Spec.ServiceAccounts != nil {
+		p.mountAPIAccess()
+	}
 	if c.Spec.Encryption != nil {
 		p.flag("set", "encryption.key=file:"+p.mountKey("encryption", c.Spec.Encryption.SecretName))
 	}

@@ -20,6 +20,8 @@ const (
 	imageUser   = 65532
 	secretsPath = "/etc/kvstore/"
 	volumePath  = "/var/lib/kvstore"
+	// The files with which a member gets the keys of Kubernetes.
+	apiAccessPath = secretsPath + "kubernetes"
 	// A folder of its own has no lost+found, and the server can restrict its mode.
 	dataFolder = "/data"
 )
@@ -122,6 +124,13 @@ func (p *pod) mountSecret(name, secret string, items ...corev1.KeyToPath) string
 
 func (p *pod) mountKey(name string, secret api.Name) string {
 	return p.mountSecret(name, string(secret)) + "/key"
+}
+
+func (p *pod) mountAPIAccess() {
+	p.mount("kubernetes", apiAccessPath, corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{
+		{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{Path: "token"}},
+		{ConfigMap: &corev1.ConfigMapProjection{LocalObjectReference: corev1.LocalObjectReference{Name: "kube-root-ca.crt"}}},
+	}}})
 }
 
 // mountUser returns a directory for the client's --tls.

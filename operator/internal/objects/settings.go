@@ -2,6 +2,7 @@ package objects
 
 import (
 	"cmp"
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -53,10 +54,27 @@ func (c Cluster) config() map[string]string {
 	if c.Spec.Monitoring != nil {
 		config = labels.Merge(labels.Set{"auth.open_metrics": "true"}, config)
 	}
+	if c.Spec.ServiceAccounts != nil {
+		config = labels.Merge(config, labels.Set{"auth.issuers": c.issuers(config["auth.issuers"])})
+	}
 	if c.usesIPv6() {
 		config = labels.Merge(config, labels.Set{"bind_address": c.listenAddress(RaftPort)})
 	}
 	return config
+}
+
+// issuers adds Kubernetes to a JSON list of issuers. The API server has the keys, even if the issuer's URL leads elsewhere.
+func (c Cluster) issuers(given string) string {
+	var others []any
+	if given != "" && kjson.Unmarshal([]byte(given), &others) != nil {
+		return given // the check of the settings names the error
+	}
+	accounts := c.Spec.ServiceAccounts
+	return JSON(append(others, Settings{
+		"url": accounts.Issuer, "audience": cmp.Or(accounts.Audience, c.Name+"."+c.Namespace),
+		"jwks_url": "https://kubernetes.default.svc/openid/v1/jwks",
+		"ca_file":  apiAccessPath + "/" + CAKey, "token_file": apiAccessPath + "/token",
+	}))
 }
 
 // set works like the server's --set: a value that is not JSON is a string.

@@ -149,7 +149,7 @@ func Start(dir, guestDir string, isIPv6 bool, images map[string]string) *Bed {
 func (b *Bed) startControlPlane() {
 	b.ca = Must(pki.NewCA("bed", time.Now()))
 	addresses := []net.IP{net.ParseIP(Gateway), net.ParseIP(b.apiService)}
-	b.serving = Must(b.ca.Issue(pki.Subject{DNSNames: []string{"kubernetes"}, IPAddresses: addresses}, time.Now()))
+	b.serving = Must(b.ca.Issue(pki.Subject{DNSNames: []string{"kubernetes", "kubernetes.default.svc"}, IPAddresses: addresses}, time.Now()))
 	b.write("ca.crt", string(b.ca.Cert))
 	b.write("api.crt", string(b.serving.Cert))
 	b.write("api.key", string(b.serving.Key))

@@ -81,7 +81,7 @@ export async function send(method, path, options = {}) {
   }
 }
 
-/** Returns the Response of another keyspace, which has its own users. Logs in there if needed. */
+/** Returns the Response of another keyspace. Logs in there if it is separate. */
 export async function readFromKeyspace(name, path, options, { user, password }) {
   const read = (bearer) => exchange("GET", path, { ...options, keyspace: name }, bearer);
   return read().catch(async (error) => {

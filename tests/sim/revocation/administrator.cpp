@@ -78,7 +78,7 @@ void Administrator::change(SimNode* node) {
     if (outcome.code == Code::kNoSpace && node->clock_ms() < deadline_ms)
       checker_.violated("the rules can always be changed", outcome.message);
     if (outcome.code != Code::kOk) return;
-    acknowledged_ = std::max(acknowledged_, root.rules_revision + 1);
+    acknowledged_ = std::max(acknowledged_, root.rules_stamp + 1);
     checker_.coverage().count(Fault::kRulesChanged);
     const std::optional<size_t> leader = cluster_.leader();
     if (leader && cluster_[*leader].raft().any_space_low())

@@ -193,7 +193,7 @@ void Oracle::on_state(Checker& checker, SimNode& node) {
   const uint64_t index = node.store().share()->applied.index, revision = revision_at_[index];
   const kv::auth::RulesPtr rules = node.machine().rules();
   const bool is_known = std::exchange(compared_[&node], rules) == rules;
-  if (rules->revision() == revision && node.machine().rules_revision() == revision &&
+  if (rules->revision() == revision && node.machine().rules_stamp() == revision &&
       (is_known || agree(*rules, policies_[revision])))
     return;
   checker.violated(

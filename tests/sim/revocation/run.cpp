@@ -138,7 +138,7 @@ class Scenario {
       return checker_.violated("liveness: all nodes converge", "");
     if (!cluster_.states_agree()) return checker_.violated("deterministic state", "at the end");
     for (size_t i = 0; i < cluster_.size(); ++i) {
-      if (cluster_[i].machine().rules_revision() < administrator_.acknowledged())
+      if (cluster_[i].machine().rules_stamp() < administrator_.acknowledged())
         checker_.violated("equal rules on all nodes", cluster_[i].name() + " lost a change");
     }
   }

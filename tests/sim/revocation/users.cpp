@@ -17,16 +17,16 @@ Status check_view(SimNode* node, kv::View* view, const kv::auth::Caller& caller,
   kv::auth::RulesPtr rules;
   KVS_ASSERT(node->machine().refresh_rules(view, &rules).ok());
   if (rules->mode() != kv::auth::Mode::kOn) return Status();
-  const Result<const kv::auth::User*> user = rules->authenticate(caller);
+  const Result<kv::auth::UserPtr> user = rules->authenticate(caller);
   return user ? rules->check_range(**user, kv::auth::kRead, area_range(area)) : user.status();
 }
 
 // The engine's check before it proposes a write.  Updates *caller to the one that is sent along.
 Status check_write(const kv::auth::Rules& rules, const kv::Txn& txn, kv::auth::Caller* caller) {
-  const Result<const kv::auth::User*> user = rules.authenticate(*caller);
+  const Result<kv::auth::UserPtr> user = rules.authenticate(*caller);
   const Status status = user ? rules.check_txn(**user, txn) : user.status();
   if (!user) *caller = {};
-  if (status.ok()) caller->rules_revision = rules.revision();
+  if (status.ok()) caller->rules_stamp = rules.stamp();
   return rules.mode() == kv::auth::Mode::kOn ? status : Status();
 }
 

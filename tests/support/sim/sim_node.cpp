@@ -37,9 +37,13 @@ void check_system_records(const test::MemoryData& data) {
 }
 
 node::ReplicaProgress progress_of(const node::Node& node) {
+  const kv::auth::RulesPtr& rules = node.applied().rules;
   return {.keys = node.applied().stored_keys,
+          .auth = node::auth_mode_of(node.applied()),
           .last = node.raft().log().last(),
-          .quota_version = node.applied().quota_version};
+          .quota_version = node.applied().quota_version,
+          .directory_version = rules ? rules->directory_state().version : 0,
+          .is_unified = rules && rules->is_unified()};
 }
 
 }  // namespace
@@ -320,6 +324,9 @@ void SimNode::schedule_tick() {
       n.tick();
     });
     if (host_ != this) host_->controller().local_replicas().on_progress(id_, progress_of(node()));
+    // As in the runtime, a keyspace reports that it has followed the cluster's users.
+    if (host_ != this && running() && machine().rules()->directory_state().version != 0)
+      on_view(view_);
     schedule_tick();
   });
 }

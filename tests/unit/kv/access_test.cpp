@@ -16,9 +16,9 @@ struct Secured : Machine {
     REQUIRE(apply(sample_rules(mode)).code == Code::kOk);
   }
 
-  uint64_t rules_revision() const { return machine->rules_revision(); }
+  uint64_t rules_stamp() const { return machine->rules_stamp(); }
   // A caller whose request was allowed by the current rules.
-  Caller checked(uint64_t user) const { return {user, 0, 0, rules_revision()}; }
+  Caller checked(uint64_t user) const { return {user, 0, 0, rules_stamp()}; }
 
   std::vector<CommandResult> batch(const std::vector<std::pair<Caller, Command>>& commands) {
     std::vector<std::string> encoded;
@@ -39,11 +39,11 @@ struct Secured : Machine {
 
   template <typename... Records>
   void change(Mode mode, const Records&... records) {
-    const auth::Change next = rules_change(rules_revision(), mode, records...);
+    const auth::Change next = rules_change(rules_stamp(), mode, records...);
     REQUIRE(as(checked(kRootUser), next).code == Code::kOk);
   }
   void erase(const std::string& key) {
-    auth::Change next = rules_change(rules_revision(), Mode::kOn);
+    auth::Change next = rules_change(rules_stamp(), Mode::kOn);
     next.deletes = {key};
     REQUIRE(as(checked(kRootUser), next).code == Code::kOk);
   }
@@ -66,7 +66,7 @@ TEST_CASE("access: the rules are stored, and survive a restart and a snapshot") 
   other.store.replace(m.store.data());
   REQUIRE(other.machine->reload().ok());
   for (const StateMachine* machine : {m.machine.get(), other.machine.get()}) {
-    CHECK(machine->rules_revision() == 2);
+    CHECK(machine->rules_stamp() == 2);
     CHECK(machine->rules()->mode() == Mode::kOn);
     CHECK(machine->rules()->user("alice") != nullptr);
     CHECK(machine->rules()->user("bob") == nullptr);
@@ -85,7 +85,7 @@ TEST_CASE("access: no view is newer than the rules") {
   Secured m;
   auth::RulesPtr known = m.machine->rules();
   std::vector<uint64_t> at_write;
-  m.store.on_write = [&](auto, const auto&) { at_write.push_back(m.rules_revision()); };
+  m.store.on_write = [&](auto, const auto&) { at_write.push_back(m.rules_stamp()); };
   m.change(Mode::kOn);
   CHECK(at_write == std::vector<uint64_t>{2});
   m.store.on_write = nullptr;
@@ -97,7 +97,7 @@ TEST_CASE("access: no view is newer than the rules") {
   behind.store.replace(m.store.data());
   known = nullptr;
   REQUIRE(behind.machine->refresh_rules(behind.store.open_view()->get(), &known).ok());
-  CHECK(behind.rules_revision() == 1);
+  CHECK(behind.rules_stamp() == 1);
   CHECK(known->revision() == 2);
 }
 
@@ -115,7 +115,7 @@ TEST_CASE("access: a rejected change has no effect") {
   foreign.deletes = {"feature"};
   CHECK(m.as(root, foreign).code == Code::kInvalid);
   CHECK(m.store.data().contents() == before);
-  CHECK(m.rules_revision() == 1);
+  CHECK(m.rules_stamp() == 1);
 }
 
 TEST_CASE("access: clients need a user, and the leader does not") {

@@ -56,7 +56,7 @@ TEST_CASE_FIXTURE(Pair, "the event log keeps its limit, and a reader behind it n
   auth::Role role = app_role(auth::kRead);
   role.permissions.assign(4, {auth::kRead, prefix(std::string(60'000, 'p'))});
   const auto change = [&](const auto&... roles) {
-    a.must(rules_change(a.machine->rules_revision(), auth::Mode::kOff, roles...));
+    a.must(rules_change(a.machine->rules_stamp(), auth::Mode::kOff, roles...));
   };
   const FeedPosition start = a.head();
   while (a.head().events + auth::kRecordBytesMax < kEventLogBytesMax) change(role);

@@ -81,7 +81,7 @@ class RandomRun {
       primary.run(NamespaceChange{random_.below(2) == 0 ? "a" : "k", random_.below(3) == 0,
                                   random_.below(8)});
     } else if (dice == 1) {
-      auth::Change change = rules_change(primary.machine->rules_revision(), auth::Mode::kOff,
+      auth::Change change = rules_change(primary.machine->rules_stamp(), auth::Mode::kOff,
                                          auth::User{"bob", kBob, 1, "", {1 + random_.below(9)}});
       if (random_.below(2) == 0) change.deletes = {"auth/user/bob"};
       primary.must(change);

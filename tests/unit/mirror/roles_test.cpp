@@ -106,7 +106,7 @@ TEST_CASE_FIXTURE(Pair, "a store with data follows only by force, and keeps its 
     Site used;
     used.must(use);
     used.must(StoreQuota{1, 1});
-    used.must(CatalogChange{0, used.machine->rules_revision(), "catalog"});
+    used.must(CatalogChange{0, used.machine->rules_stamp(), "catalog"});
     CHECK(used.refusal(FollowStep{0, some_peer(), 0, a.head()}).reason == Reason::kMirrorDiverged);
     used.follow(a, /*force=*/true);
     CHECK(used.equals(a));

@@ -48,6 +48,8 @@ struct Keyspace {
   std::string json;                     // as the server described it
   // The Unix time of the newest backup by a running agent; 0: none.  Absent without a leader.
   std::optional<uint64_t> backup_time_ms = std::nullopt;
+  // Whether it admits the cluster users.  Absent without a leader, and if there are none.
+  std::optional<bool> unified = std::nullopt;
 };
 
 struct KeyspaceList {

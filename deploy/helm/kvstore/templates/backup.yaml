@@ -81,7 +81,7 @@ spec:
         - {name: tls, secret: {secretName: {{ include "kvstore.secret" . }}, items: [{key: ca.crt, path: ca.crt}]}}
         - {name: token, secret: {secretName: {{ quote $backup.tokenSecretName }}, defaultMode: 0440}}
         {{- else }}
-        {{- /* Each keyspace has its own users, and only root exists in all. */}}
+        {{- /* Only root exists without a further command, and in separate keyspaces. */}}
         - name: tls
           secret:
             secretName: {{ include "kvstore.rootSecret" . }}

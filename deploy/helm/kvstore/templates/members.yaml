@@ -80,7 +80,14 @@ spec:
             {{- if .Values.alerts.enabled }}
             - --set=auth.open_metrics=true
             {{- end }}
-            {{- range $key, $value := .Values.config }}
+            {{- $config := deepCopy .Values.config }}
+            {{- if .Values.serviceAccounts.enabled }}
+            {{- $audience := .Values.serviceAccounts.audience | default (printf "%s.%s" (include "kvstore.name" $) .Release.Namespace) }}
+            {{- $issuer := dict "url" .Values.serviceAccounts.issuer "audience" $audience "jwks_url" "https://kubernetes.default.svc/openid/v1/jwks" "ca_file" "/etc/kvstore/kubernetes/ca.crt" "token_file" "/etc/kvstore/kubernetes/token" }}
+            {{- $others := get $config "auth.issuers" | default list }}
+            {{- $_ := set $config "auth.issuers" (append (kindIs "string" $others | ternary (toString $others | fromJsonArray) $others) $issuer) }}
+            {{- end }}
+            {{- range $key, $value := $config }}
             {{- if regexMatch "^(node_id|cluster_name|bind_address|advertise_address|data_dir|bootstrap|peers|initial_members|tls|encryption)([.]|$)|^auth([.]required|$)" $key }}
             {{- fail (printf "config: the chart sets %s itself" $key) }}
             {{- end }}
@@ -107,6 +114,9 @@ spec:
             - {name: config, mountPath: /etc/kvstore/config}
             - {name: tls, mountPath: /etc/kvstore/tls}
             - {name: root, mountPath: /etc/kvstore/root}
+            {{- if .Values.serviceAccounts.enabled }}
+            - {name: kubernetes, mountPath: /etc/kvstore/kubernetes}
+            {{- end }}
             {{- if .Values.encryption.secretName }}
             - {name: encryption, mountPath: /etc/kvstore/encryption}
             {{- end }}
@@ -119,6 +129,9 @@ spec:
             secretName: {{ include "kvstore.rootSecret" . }}
             defaultMode: 0440
             items: [{key: ca.crt, path: ca.crt}, {key: tls.crt, path: client.crt}, {key: tls.key, path: client.key}]
+        {{- if .Values.serviceAccounts.enabled }}
+        - {name: kubernetes, projected: {sources: [{serviceAccountToken: {path: token}}, {configMap: {name: kube-root-ca.crt}}]}}
+        {{- end }}
         {{- with .Values.encryption.secretName }}
         - {name: encryption, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
         {{- end }}

@@ -32,6 +32,8 @@ export default {
   logIn: "Log in", logOut: "Log out", logInTitle: "Log in to kvstore", logInWith: "Method",
   password: "Password", serviceKey: "Service key",
   withPassword: "With a password", withServiceKey: "With a service key",
+  withToken: "With a token", outsideToken: "Token of an outside issuer", clusterUser: "Cluster user",
+  onlyDefault: "This covers only the keyspace default. Open the others from Keyspaces.",
   sessionEnded: "Your session has ended. ", editsKept: "Your unsaved changes are kept.",
   tokenInTab: "The session lasts until you log out or close this tab.",
   tokenInMemory: "The session lasts until you reload or close this tab.",
@@ -306,7 +308,7 @@ export default {
   downloadSnapshot: "Download snapshot", downloadStarted: "The download has started",
   snapshotBody: "The keys, users and password hashes of this keyspace only. Store it safely.",
   wholeSnapshotBody: "The keys, users and password hashes of all keyspaces. Store it safely.",
-  snapshotLogin: "Each keyspace has its own users. This login is used in those that need one.",
+  snapshotLogin: "A separate keyspace has its own users. This login is used in those that need one.",
   snapshotIsPlaintext: "The cluster is encrypted, but this file will not be. " +
     "For an encrypted one, run kvstore-client snapshot save --key-file.",
   downloadPlaintext: "Download without encryption",

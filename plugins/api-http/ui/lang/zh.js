@@ -30,6 +30,8 @@ export default {
   logIn: "登录", logOut: "退出登录", logInTitle: "登录 kvstore", logInWith: "登录方式",
   password: "密码", serviceKey: "服务密钥",
   withPassword: "使用密码", withServiceKey: "使用服务密钥",
+  withToken: "使用令牌", outsideToken: "外部签发方的令牌", clusterUser: "集群用户",
+  onlyDefault: "此处仅包含键空间 default。其他键空间请从键空间页面打开。",
   sessionEnded: "会话已结束。", editsKept: "未保存的更改仍然保留。",
   tokenInTab: "退出登录或关闭此标签页后，会话结束。",
   tokenInMemory: "刷新或关闭此标签页后需要重新登录。",
@@ -303,7 +305,7 @@ export default {
   downloadSnapshot: "下载快照", downloadStarted: "已开始下载",
   snapshotBody: "此备份仅包含当前键空间的键、用户和密码哈希，请妥善保管。",
   wholeSnapshotBody: "此备份包含所有键空间的键、用户和密码哈希，请妥善保管。",
-  snapshotLogin: "每个键空间都有自己的用户。需要登录的键空间将使用此账号。",
+  snapshotLogin: "独立的键空间有自己的用户。需要登录的键空间将使用此账号。",
   snapshotIsPlaintext: "集群已加密，但此文件不会加密。" +
     "如需加密，请运行 kvstore-client snapshot save --key-file。",
   downloadPlaintext: "不加密下载",

@@ -1,4 +1,4 @@
-// The keyspaces and their replicas. Each has its own users, so a link to one loads the page again.
+// The keyspaces and their replicas. Each has its own login, so a link to one loads the page again.
 
 import {
   ago, badge, button, cluster, consoleUrl, errorNotice, field, get, h, input, loading, number,

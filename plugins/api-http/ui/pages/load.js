@@ -1,8 +1,8 @@
 // Who loads the cluster: users, addresses, prefixes, lagging watches and slow requests.
 
 import {
-  bytesField, dateTime, errorNotice, get, h, link, loading, measure, milliseconds, notice, number,
-  pageHead, repeat, segments, showName, size, t, table,
+  bytesField, cluster, dateTime, errorNotice, get, h, link, loading, measure, milliseconds, notice,
+  number, pageHead, repeat, segments, showName, size, t, table,
 } from "./shared.js";
 
 /** @typedef {Record<string, any>} Row */
@@ -66,6 +66,7 @@ export function loadPage({ signal }) {
   });
   /** @param {Row} lists */
   const body = (lists) => [
+    /** @type {any} */ (cluster.status)?.other_keyspaces && notice("info", t.onlyDefault),
     lists.missing.length > 0 && notice("warn", t.load.missing(lists.missing.join(", "))),
     Object.entries(columnsByList()).map(([name, columns]) =>
       card(t.load.lists[name], columns, lists[name])),

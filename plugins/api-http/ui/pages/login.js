@@ -22,7 +22,7 @@ function fields() {
   if (method !== "password") {
     // A password manager stores the key under this name.
     return [h("input", { hidden: true, autocomplete: "username", value: "service key" }),
-      field(t.serviceKey, input(entry, "serviceKey", secret))];
+      field(method === "key" ? t.serviceKey : t.outsideToken, input(entry, "serviceKey", secret))];
   }
   return [
     field(t.user, input(entry, "user",
@@ -32,7 +32,7 @@ function fields() {
 }
 
 export function loginView(hasEdits) {
-  const methods = { password: t.withPassword, key: t.withServiceKey };
+  const methods = { password: t.withPassword, key: t.withServiceKey, token: t.withToken };
   return h("main.login", { tabindex: -1 },
     form({ class: "card stack" }, () => task.run(submit),
       h("div", h("h1", t.logInTitle), h("p.muted", location.host)),

@@ -117,7 +117,8 @@ function memberActions(member) {
 function comparisonView({ agree, complete, members }) {
   const [tone, text] = agree === false ? ["bad", t.statesDiffer]
     : complete ? ["good", t.statesAgree] : ["warn", t.statesIncomplete];
-  return [notice(tone, text), h("dl.shortcuts", members.map((member) =>
+  const scope = cluster.status.other_keyspaces && notice("info", t.onlyDefault);
+  return [notice(tone, text), scope, h("dl.shortcuts", members.map((member) =>
     h("div", h("dt", member.node_id), h("dd", member.error ?? h("code", member.hash)))))];
 }
 

@@ -47,7 +47,8 @@ export async function downloadSnapshot() {
     : listed.map(manifestEntry);
   const credentials = { user: user.name ?? "", password: "" };
   const run = () => (hasOthers ? downloadAll(entries, credentials) : downloadOne());
-  const needsLogin = hasOthers && (login.hasToken || listed.some(({ auth }) => auth === "on"));
+  const isSeparate = ({ auth, unified }) => auth === "on" && !unified;
+  const needsLogin = hasOthers && (cluster.keyspaces?.some(isSeparate) ?? true);
   if (!needsLogin && !isEncrypted()) return run();
   const body = () => [
     isEncrypted() && notice("warn", t.snapshotIsPlaintext),

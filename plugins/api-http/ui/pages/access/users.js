@@ -5,7 +5,10 @@ import {
   addButton, authPath, choices, deleteButton, isAdmin, rowButton, tablePage, withChanges,
 } from "./frame.js";
 
-/** @typedef {{name: string, roles: string[], has_password: boolean}} User */
+/**
+ * @typedef {{name: string, roles: string[], has_password: boolean, cluster_user?: boolean,
+ *   issuer?: string}} User
+ */
 
 /** @param {string[]} allRoles @param {User} [old] absent for a new user */
 function askToSave(allRoles, old) {
@@ -49,10 +52,11 @@ export function usersPage({ signal }) {
   function row(record) {
     const { name, roles, has_password } = record;
     const path = () => authPath("users", name);
+    const withoutPassword = record.cluster_user ? t.clusterUser : record.issuer ?? t.withoutPassword;
     return { key: name, cells: [h("strong", name),
       h("div.actions", roles.map((role) => h("a", { href: link("roles", fromText(role)) }, role))),
-      has_password ? t.withPassword : t.withoutPassword,
-      h("div.actions", rowButton(t.edit, name, () => askToSave(allRoles, record)),
+      has_password ? t.withPassword : withoutPassword,
+      !record.cluster_user && h("div.actions", rowButton(t.edit, name, () => askToSave(allRoles, record)),
         isAdmin() && deleteButton({ name, warning: t.deleteUserBody, path, typed: name }))] };
   }
   return tablePage(signal, load, row, () => ({
