@@ -27,8 +27,12 @@ std::optional<client::Error> in_each(const Options& options,
   std::optional<client::Error> first;
   std::string messages;
   for (const client::Keyspace& keyspace : keyspaces) {
-    auto own = client::Client::create(backup::keyspace_options(
-        options.client_options(), options.backup.token_dir, keyspace.name, keyspace.cluster_id));
+    client::ClientOptions given = backup::keyspace_options(
+        options.client_options(), options.backup.token_dir, keyspace.name, keyspace.cluster_id);
+    // An open keyspace needs no login, and a separate one would refuse that of a cluster user.
+    if (!keyspace.auth.empty() && keyspace.auth != "on" && keyspace.unified != true)
+      given.user = given.password = given.password_file = "";
+    auto own = client::Client::create(given);
     const std::optional<client::Error> error = own ? run(keyspace.name, *own) : own.error();
     if (!error) continue;
     messages += (first ? "; keyspace '" : "keyspace '") + keyspace.name + "': " + error->message;

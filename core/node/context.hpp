@@ -17,6 +17,7 @@
 #include "node/ports.hpp"
 #include "node/supervisor.hpp"
 #include "raft/raft_node.hpp"
+#include "wire/backup_status.hpp"
 
 namespace kvstore::kv {
 class StateMachine;
@@ -106,8 +107,13 @@ class Context {
   const AppliedReport& applied() const { return applied_; }     // without the lease changes
   // The compacted revision before the last compaction, if this process has applied one.
   uint64_t earlier_compaction() const { return earlier_compaction_; }
-  // The Unix time of the newest backup that a running agent has stored; 0: none.
-  uint64_t backup_time_ms() const { return backup_time_ms_; }
+  // The Unix time of the newest backup that a running agent has stored, by the status keys
+  // in this store; 0: none.  Those in `default` also concern the other keyspaces.
+  uint64_t backup_time_ms(const wire::ClusterId& of) const {
+    const auto found = backup_times_.find(wire::cluster_id_text(of));
+    return found != backup_times_.end() ? found->second : 0;
+  }
+  uint64_t backup_time_ms() const { return backup_time_ms(identity_.cluster); }
   const Identity& identity() const { return identity_; }
   Identity& mutable_identity() { return identity_; }
   const Counters& counters() const { return counters_; }
@@ -146,7 +152,7 @@ class Context {
     is_host_only_ = membership_.is_host_only(identity_.id);
   }
   void set_history_limits(const HistoryLimits& limits) { options_.history = limits; }
-  void set_backup_time(uint64_t time_ms) { backup_time_ms_ = time_ms; }
+  void set_backup_times(wire::BackupTimes times) { backup_times_ = std::move(times); }
   void set_installing(bool installing) { installing_ = installing; }
   void set_draining() { draining_ = true; }
   void set_removed() { removed_ = true; }
@@ -166,7 +172,7 @@ class Context {
   Counters counters_;
   Integrity integrity_;
   uint64_t earlier_compaction_ = 0;
-  uint64_t backup_time_ms_ = 0;
+  wire::BackupTimes backup_times_;
   bool is_host_only_ = false;
   bool installing_ = false;
   bool draining_ = false;

@@ -130,7 +130,7 @@ class Node {
   void on_state_bytes(uint64_t bytes) { status_.set_state_bytes(bytes); }
 
   // See Context::backup_time_ms().
-  void on_backup_time(uint64_t time_ms) { ctx_.set_backup_time(time_ms); }
+  void on_backup_times(wire::BackupTimes times) { ctx_.set_backup_times(std::move(times)); }
   // Reports the hash of the state immediately after a Checkpoint was applied.
   void on_state_hash(const kv::StateHash& hash);
   // The same for a Checkpoint of a part.

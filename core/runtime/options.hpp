@@ -20,6 +20,7 @@
 #include "runtime/engine_limits.hpp"
 #include "runtime/load_options.hpp"
 #include "seal/cipher.hpp"
+#include "wire/backup_status.hpp"
 
 namespace kvstore::node::runtime {
 
@@ -97,9 +98,8 @@ struct ReplicaOptions {
   const kvs_metrics* metrics = nullptr;  // may be null
   bool has_etcd_metrics = false;
   std::function<std::string()> metrics_text;
-  // Returns the Unix time in ms of the newest backup of the cluster, or 0.  Runs on the pool.  May
-  // be empty.
-  std::function<Result<uint64_t>(kv::Store&, const wire::ClusterId&, uint64_t wall_ms)>
+  // Reads the status keys of the backup agents.  Runs on the pool.  May be empty.
+  std::function<Result<wire::BackupTimes>(kv::Store&, const wire::ClusterId&, uint64_t wall_ms)>
       find_backup_time;
   AuditLog* audit = nullptr;  // null: off; must outlive the server
 

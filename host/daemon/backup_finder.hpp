@@ -4,12 +4,13 @@
 #include <cstdint>
 
 #include "kv/store.hpp"
+#include "wire/backup_status.hpp"
 #include "wire/handshake.hpp"
 
 namespace kvstore::host {
 
-// Returns a Unix time in ms, or 0 if no running agent has stored a backup of `cluster`.
-Result<uint64_t> find_backup_time(kv::Store& state, const wire::ClusterId& cluster,
-                                  uint64_t wall_ms);
+// `cluster` is the id of the store, which a status without an id concerns.
+Result<wire::BackupTimes> find_backup_time(kv::Store& state, const wire::ClusterId& cluster,
+                                           uint64_t wall_ms);
 
 }  // namespace kvstore::host

@@ -18,7 +18,7 @@ func TestPlainChartAndAdoption(t *testing.T) {
 	load := s.startLoad()
 	s.call("GET", "/kv/_kvstore/backup/default", "", nil)
 	s.call("POST", "/keyspaces", `{"name": "events"}`, nil)
-	s.call("GET", "/keyspaces/events/kv/_kvstore/backup/default", "", nil)
+	s.call("GET", "/kv/_kvstore/backup/default/events", "", nil)
 	s.call("DELETE", "/keyspaces/events", "", nil)
 	for _, values := range []string{"replicas=5", `etcdApi=true,config.limits\.watches_max=1000`} {
 		s.helm("upgrade", "kv", plainChart, "--reuse-values", "--set="+values)
@@ -53,7 +53,7 @@ func TestServiceKeysOfChartsBackup(t *testing.T) {
 	s.call("POST", "/keyspaces/events/auth/keys", "{}", &second)
 	s.kubectl("create", "secret", "generic", "tokens", "--from-literal=token="+first.Key, "--from-literal=events.token="+second.Key)
 	s.call("GET", "/kv/_kvstore/backup/default", "", nil)
-	s.call("GET", "/keyspaces/events/kv/_kvstore/backup/default", "", nil)
+	s.call("GET", "/kv/_kvstore/backup/default/events", "", nil)
 }
 
 func TestValidation(t *testing.T) {

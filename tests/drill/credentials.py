@@ -9,8 +9,10 @@ REVOCATION_SECONDS = 20  # twice the time for which a node that is cut off trust
 
 
 def issue(cluster, ledger):
-    done = cluster.command("--keyspace", ledger.name, "key", "create", "root", "--format=json")
-    ledger.credential = json.loads(done.stdout) if done.returncode == 0 else None
+    """Every other key is that of the cluster's root, which each keyspace learns from `default`."""
+    home = ledger.name if len(ledger.revoked) % 2 else "default"
+    done = cluster.command("--keyspace", home, "key", "create", "root", "--format=json")
+    ledger.credential = json.loads(done.stdout) | {"home": home} if done.returncode == 0 else None
 
 
 def issue_missing(cluster):
@@ -24,7 +26,7 @@ def revoke(cluster, name):
     if not (ledger := cluster.ledgers.get(name)) or not ledger.credential:
         return False
     credential, ledger.credential = ledger.credential, None
-    if not cluster.attempt("--keyspace", name, "key", "delete", credential["id"]):
+    if not cluster.attempt("--keyspace", credential["home"], "key", "delete", credential["id"]):
         return False
     ledger.revoked[credential["key"]] = ledger.count + 1  # one write may be in progress
     cluster.revocations[credential["key"]] = time.monotonic()

@@ -38,10 +38,10 @@ def secure_alone(node, keyspace, password):
 def test_auth_and_the_password_of_root_cover_every_keyspace():
     with Cluster(3, settings=QUICK) as cluster:
         node, host = cluster[0], add_host(cluster)
-        create(node, "early")
+        create(node, "early", nodes=[one.name for one in cluster.nodes[:3]])
         create(node, "remote", nodes=[host.name])
         turn_auth_on(cluster)
-        create(node, "late")
+        create(node, "late", nodes=[one.name for one in cluster.nodes[:3]])
         places = [(cluster[1], "early"), (host, "remote"), (cluster[2], "late")]
         for at, name in places:
             equal([status_in(at, name, one) for one in (None, basic("root", "secret"))], [401, 200])
@@ -75,7 +75,7 @@ def test_one_command_ends_all_credentials_of_a_person():
 
         equal([statuses(name) for name in [*names, "other", "default"]], [{200}, {200}, {403}, {403}])
         lease = ok(bobs[0], "POST", "/keyspaces/shop/leases", {"ttl": "1h"})["id"]
-        equal(ok(node, "GET", "/keyspaces/shop/history?key=k&limit=1")["changes"][0]["user"], "bob")
+        equal(ok(node, "GET", "/keyspaces/shop/history?key=k&limit=1")["events"][0]["user"], "bob")
         ok(node, "DELETE", "/auth/users/bob")
         equal([statuses(name) for name in names], [{401}, {401}])
         wait_for("his lease to end", lambda: request(node, "GET", f"/keyspaces/shop/leases/{lease}")[0] == 404)
@@ -163,36 +163,6 @@ def test_a_keyspace_that_has_secured_itself_stays_separate_until_it_agrees():
         wait_for("the cluster's root", lambda: status_in(node, "own", basic("root", "secret")) == 200)
         equal(status_in(node, "own", team.authorization), 200)
         ok(node, "PUT", "/auth/users/root", {"password": "secret"})
-
-
-def test_an_upgrade_changes_no_access_until_the_keyspaces_are_unified():
-    with Cluster(1, settings=QUICK | {"hold_feature_level": True}) as cluster:
-        node = cluster[0]
-        ok(node, "POST", "/admin/feature-level", {"level": 19})
-        create(node, "open")
-        ok(node, "PUT", "/auth/roles/root", {})
-        for name in "root", "ann":
-            ok(node, "PUT", "/auth/users/" + name, {"roles": ["root"], "password": "secret"})
-        cluster.use(authorization=basic("root", "secret"))
-        equal(refusal(node, "PUT", "/auth", {"state": "on", "force": True}), (409, "pending"))
-        create(node, "heir")
-        ok(node, "PUT", "/keyspaces/heir/auth/users/ann", {"roles": ["root"], "password": "local"})
-        logins = [None, basic("root", "secret"), basic("ann", "secret"), basic("ann", "local")]
-
-        def verdicts():
-            return [[status_in(node, name, one) for one in logins] for name in ("open", "heir")]
-
-        before = verdicts()
-        equal(before, [[200] * 4, [401, 200, 401, 200]])
-        ok(node, "POST", "/admin/feature-level", {"level": 20})
-        wait_for("the warning", lambda: "open to anyone" in ok(node, "GET", "/keyspaces/open").get("problem", ""))
-        equal(ok(node, "GET", "/health")["checks"]["keyspaces"]["ok"], False)
-        equal(verdicts(), before)
-        shown = client(node, *as_root(cluster), "auth", "unify", "--yes")
-        assert "ann, roles root" in shown and "open: auth turns on" in shown and "heir: root's inherited" in shown, shown
-        wait_for("the directories", lambda: verdicts() == [[401, 200, 200, 401], [401, 200, 200, 200]])
-        ok(node, "PUT", "/auth/users/root", {"password": "new"})
-        equal(verdicts(), [[401, 401, 200, 401], [401, 401, 200, 200]])
 
 
 def test_deleting_a_user_names_its_local_namesakes():

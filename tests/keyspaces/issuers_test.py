@@ -49,6 +49,7 @@ class Key:
 class Issuer(http.server.ThreadingHTTPServer):
     def __init__(self, pki):
         super().__init__(("127.0.0.1", 0), Discovery)
+        self.pki = pki  # keeps its files
         folder, context = pki.node("issuer"), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(folder / "node.crt", folder / "node.key")
         self.socket = context.wrap_socket(self.socket, server_side=True)
@@ -172,7 +173,8 @@ def test_a_watch_ends_with_its_token():
 def test_keys_come_only_from_a_trusted_source():
     with Issuer(Pki()) as issuer:
         threading.Thread(target=issuer.serve_forever, daemon=True).start()
-        foreign = issuer.settings | {"ca_file": str(Pki().node("other") / "ca.crt")}
+        other = Pki()
+        foreign = issuer.settings | {"ca_file": str(other.node("other") / "ca.crt")}
         with Cluster(1, settings={"auth.issuers": [foreign]}) as cluster:
             node, file = cluster[0], cluster.dir / "keys.json"
             wait_for("the refusal", lambda: "cannot refresh the keys" in node.log())

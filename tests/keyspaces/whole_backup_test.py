@@ -144,15 +144,27 @@ def test_the_agent_follows_the_catalog():
 def test_the_agent_stands_by_only_for_its_destination():
     with Cluster(1) as cluster:
         create(cluster[0], "events")
-        with Agent(cluster, cluster.dir / "one", "--keyspace=events"):
+        with Agent(cluster, cluster.dir / "one", ALL):
             wait_for("a base", lambda: json.loads(cluster[0].http(
-                "GET", "/api/v1/keyspaces/events/kv/_kvstore/backup/default?raw")[1]).get("base_time_ms"))
+                "GET", "/api/v1/kv/_kvstore/backup/default/events?raw")[1]).get("base_time_ms"))
             with Agent(cluster, f"{cluster.dir}/./one", ALL) as spare:
                 spare.wait_log("keyspace 'events': standing by")
             with Agent(cluster, cluster.dir / "out", ALL) as agent:
                 agent.wait_log("another --name")
                 agent.process.terminate()
-                assert agent.wait_exit() != 0 and "backup run: keyspace 'events'" in agent.log()
+                assert agent.wait_exit() != 0 and "keyspace 'events': another agent" in agent.log()
+
+
+def test_a_team_neither_sees_nor_stalls_the_agent():
+    with Cluster(1) as cluster:
+        node, folder, planted = cluster[0], cluster.dir / "backup", "_kvstore/backup/default"
+        create(node, "events", keys_max=1)
+        lease = ok(node, "POST", "/keyspaces/events/leases", {"ttl": "1h"})["id"]
+        revision = ok(node, "PUT", f"/keyspaces/events/kv/{planted}?lease={lease}", "{}")["revision"]
+        with Agent(cluster, folder, ALL) as agent:
+            wait_for("the time of its backup", lambda: ok(node, "GET", "/keyspaces/events")["backup_time_ms"])
+            equal(client(node, "--keyspace=events", "list", "--keys-only").split(), [planted])
+            assert ok(node, "GET", "/keyspaces/events/kv")["revision"] > revision and "cannot" not in agent.log()
 
 
 def test_an_encrypted_backup_gets_no_plaintext():

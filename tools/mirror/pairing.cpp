@@ -91,6 +91,13 @@ bool is_left_over(const kv::MirrorSide& from, const kv::MirrorSide& to) {
          fork.first.empty() && kv::distance_of(fork.second) <= kv::Timeline::Cause::kFailover;
 }
 
+// Returns true for a keyspace other than `default` that admits the cluster users.
+bool has_cluster_root(Side& side) {
+  if (side.status().is_etcd) return false;
+  const auto auth = side.cluster().client().auth_json("GET", "");
+  return auth && nlohmann::json::parse(*auth).value("unified", false);
+}
+
 }  // namespace
 
 client::Result<Pairing> pair_sides(Side& from, Side& to, const RunOptions& options) {
@@ -127,6 +134,12 @@ client::Result<kv::FollowStep> first_step(const Pairing& pairing, const RunOptio
     return refusal(
         "the source has auth on, and so will the standby: pass --to-user root and "
         "--to-password-file with the source's password");
+  }
+  const bool closes_target = its.auth_on && !own_rules && !target.status().auth_on;
+  if (closes_target && given.tls.cert_file.empty() && has_cluster_root(source)) {
+    return refusal(
+        "the source's root is a cluster user, whose password a copy of this keyspace would lack: "
+        "first run 'auth on' in the target's cluster, or mirror 'default'");
   }
   if (Failure failed = own_rules ? Failure() : check_raft_port(source, target, options))
     return *failed;

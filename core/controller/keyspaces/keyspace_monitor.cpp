@@ -1,5 +1,6 @@
 #include "controller/keyspaces/keyspace_monitor.hpp"
 
+#include <algorithm>
 #include <functional>
 #include <utility>
 #include <vector>
@@ -47,7 +48,8 @@ void KeyspaceMonitor::find_missing_backups(const Survey& survey) {
   add(std::string(kDefaultKeyspace), ctx_.backup_time_ms());
   for (const Keyspace& keyspace : catalog_->keyspaces) {
     if (const ReplicaInfo* leader = survey.leader_of(keyspace))
-      add(keyspace.name, survey.progress_of(leader->id)->backup_time_ms);
+      add(keyspace.name, std::max(survey.progress_of(leader->id)->backup_time_ms,
+                                  ctx_.backup_time_ms(keyspace.cluster)));
   }
   if (!has_any) without_backup_.clear();
 }

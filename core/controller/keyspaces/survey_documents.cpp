@@ -72,7 +72,7 @@ ordered_json Survey::describe(const Keyspace& keyspace, const Catalog& catalog,
       out["unified"] = progress.is_unified;
       out["cluster_rules_revision"] = progress.directory_version;
     }
-    out["backup_time_ms"] = progress.backup_time_ms;
+    out["backup_time_ms"] = std::max(progress.backup_time_ms, ctx.backup_time_ms(keyspace.cluster));
   }
   describe_settings(keyspace, &out);
   if (keyspace.wanted != 0) out["replicas_wanted"] = keyspace.wanted_among(eligible_hosts);

@@ -254,9 +254,9 @@ void Replica::search_backups_if_due() {
   const uint64_t interval = (services_->clock.now_ms() + offset_ms) / kBackupSearchIntervalMs;
   if (std::exchange(backup_search_interval_, interval) == interval) return;
   backup_search_->replace([this, cluster] {
-    const Result<uint64_t> time =
+    const Result<wire::BackupTimes> time =
         options_.find_backup_time(state_store_, cluster, services_->clock.wall_ms());
-    if (time) return post([time_ms = *time](Node& node) { node.on_backup_time(time_ms); });
+    if (time) return post([times = *time](Node& node) { node.on_backup_times(times); });
     if (kv::is_damage(time.status())) on_failed_read(time.status());
   });
 }

@@ -123,6 +123,9 @@ func (b *Bed) daemon(name string, command ...string) {
 	go func() { log.Fatalf("%s has ended (%v): see %s", name, program.Run(), output.Name()) }()
 }
 
+// Issuer is the name under which the API server signs the tokens of service accounts.
+const Issuer = "https://kubernetes"
+
 // Start returns when the cluster works. With guestDir, its hosts are virtual machines from make-guest.
 func Start(dir, guestDir string, isIPv6 bool, images map[string]string) *Bed {
 	if os.Getpid() != 1 || len(Must(net.InterfaceAddrs())) > 0 {
@@ -163,7 +166,7 @@ users: [{name: admin, user: {token: `+adminToken+`}}]`)))
 	start("kvstore-server --node-id=store --bootstrap --compatibility=etcd --data-dir=store --http-port=18081")
 	start(`kube-apiserver --etcd-servers=http://127.0.0.1:2379 --secure-port=443 --advertise-address=` + Gateway + `
 		--tls-cert-file=api.crt --tls-private-key-file=api.key --token-auth-file=tokens --authorization-mode=RBAC
-		--service-account-key-file=api.crt --service-account-signing-key-file=api.key --service-account-issuer=https://kubernetes
+		--service-account-key-file=api.crt --service-account-signing-key-file=api.key --service-account-issuer=` + Issuer + `
 		--service-cluster-ip-range=` + b.services + ` --kubelet-preferred-address-types=InternalIP
 		--enable-admission-plugins=PodNodeSelector,OwnerReferencesPermissionEnforcement --disable-admission-plugins=TaintNodesByCondition`)
 	await("the API server", func() error {

@@ -363,13 +363,61 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "a keyspace of a secured cluster is never ope
   CHECK(in("events", 1).put("k", "v", kPatientMs).wait().status == KVS_E_UNAUTHENTICATED);
   put("events", 0, "k", "v");
 
-  // Only root's password is inherited.  Tokens are valid where they were issued.
+  // The users of `default` with the role root are root here too, and no password was copied.
   const std::string token = verb("auth.login", {{"user", "root"}, {"password", "secret"}})["token"];
   for (const std::string& credential : {"Bearer " + token, basic_credential("ann", "hers")}) {
     at(1).credential = credential;
-    put("default", 1, "k", "v");
-    CHECK(in("events", 1).put("k", "v", kPatientMs).wait().status == KVS_E_UNAUTHENTICATED);
+    put("events", 1, "k", "v");
   }
+  CHECK(verb("auth.user.get", {{"name", "root"}}, "events")["has_password"] == false);
+}
+
+TEST_CASE_FIXTURE(KeyspaceCluster, "an upgrade changes no access until the keyspaces are unified") {
+  add_stopped().options.replica.node.feature_level_max = kv::kIdentityLevel - 1;
+  start(at(0));
+  verb("keyspace.create", {{"name", "open"}});
+  verb("auth.role.put", {{"name", "root"}});
+  at(0).credential = basic_credential("root", "secret");
+  for (const char* name : {"root", "ann"})
+    verb("auth.user.put", {{"name", name}, {"password", "secret"}, {"roles", {"root"}}});
+  const Answer turned_on = attempt("auth.set", {{"state", "on"}, {"force", true}});
+  CHECK_MESSAGE(has(turned_on.message, "'open': still open"), turned_on.message);
+  verb("keyspace.create", {{"name", "heir"}});
+  verb("auth.user.put", {{"name", "ann"}, {"password", "local"}, {"roles", {"root"}}}, "heir");
+  // For each keyspace: anonymous, root, the cluster's ann, and the local ann.
+  const auto verdicts = [this] {
+    std::string out;
+    const std::string own = at(0).credential;
+    for (const char* name : {"open", "heir"}) {
+      for (const std::string& credential :
+           {std::string(), basic_credential("root", "secret"), basic_credential("ann", "secret"),
+            basic_credential("ann", "local")}) {
+        at(0).credential = credential;
+        out += in(name).put("k", "v", kPatientMs).wait().status == KVS_OK ? 'y' : '-';
+      }
+    }
+    at(0).credential = own;
+    return out;
+  };
+  CHECK(verdicts() == "yyyy-y-y");
+
+  at(0).stop();
+  at(0).options.replica.node.feature_level_max = kv::kIdentityLevel;
+  REQUIRE(at(0).start().ok());
+  CHECK(
+      eventually([this] { return has(verb("keyspace.list").dump(), "'open' is open to anyone"); }));
+  CHECK(eventually([this] {
+    return verb("keyspace.get", {{"name", "heir"}}).contains("unified");
+  }));
+  CHECK(verdicts() == "yyyy-y-y");
+  const Answer set = attempt("auth.user.put", {{"name", "root"}, {"password", "secret"}});
+  CHECK_MESSAGE(has(set.message, "'heir': its own root"), set.message);
+
+  CHECK(verb("auth.unify", nlohmann::json::object(), "heir")["root_password"] == "inherited");
+  verb("auth.set", {{"state", "on"}});
+  CHECK(verdicts() == "-yy--yyy");
+  verb("auth.user.put", {{"name", "root"}, {"password", "new"}});
+  CHECK(verdicts() == "--y---yy");
 }
 
 TEST_CASE_FIXTURE(KeyspaceCluster, "encrypted data cannot be moved to another keyspace") {

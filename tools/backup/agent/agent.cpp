@@ -115,12 +115,15 @@ struct Writers {
 // duplicate work: the files of two agents never contradict each other.
 class Agent {
  public:
-  Agent(const AgentOptions& options, Monitor& monitor, client::Client client)
+  Agent(const AgentOptions& options, Monitor& monitor, client::Client client,
+        std::optional<client::Client> home)
       : options_(options),
         monitor_(monitor),
-        key_(std::string(kStatusPrefix) + options.name),
+        key_(std::string(kStatusPrefix) + options.name +
+             (home ? '/' + options.client.keyspace : "")),
         destination_(options.open_destination()->name()),
-        cluster_(std::move(client)) {}
+        cluster_(std::move(client)),
+        home_(std::move(home)) {}
 
   Failure tick();
   Failure finish();
@@ -134,6 +137,10 @@ class Agent {
   void stand_by(const client::Item& holder);
   // `mod_revision` is that of the status key, or 0 if it does not exist.
   client::Result<client::PutResult> write_status(const std::string& cluster, uint64_t mod_revision);
+  // Returns the status key, or nothing if `default` has it and does not respond.
+  std::optional<std::vector<client::Item>> read_status(const client::TxnResult& current);
+  void mark_time();
+  client::Client& status_client() { return home_ ? *home_ : client_; }
   void release_key();
   Failure start_writers(const std::string& cluster);
   Failure fail_to_start(const Status& why);
@@ -148,6 +155,7 @@ class Agent {
   const std::string key_, destination_;
   mirror::Cluster cluster_;
   client::Client& client_ = cluster_.client();
+  std::optional<client::Client> home_;  // see AgentOptions::home
   bool has_feed_ = false;
   uint64_t lease_ = 0;
   uint64_t holder_lease_ = 0;     // of the agent for which this one stands by
@@ -210,13 +218,30 @@ Failure Agent::tick_on_standby(const client::TxnResult& current, const kv::Mirro
   return std::nullopt;
 }
 
+std::optional<std::vector<client::Item>> Agent::read_status(const client::TxnResult& current) {
+  const client::Result<client::TxnResult> read = home_ ? read_current(*home_, key_) : current;
+  if (read) return read->results.front().items;
+  return std::nullopt;  // the agent of `default` reports it
+}
+
+// Makes a revision that proves the time, and leaves no key.
+void Agent::mark_time() {
+  client::Txn txn;
+  txn.then_ops = {client::Operation::put(key_, ""), client::Operation::del(key_)};
+  const auto marked = client_.txn(txn);
+  if (!marked) return monitor_.log_failure("write " + key_, marked.error());
+  status_revision_ = marked->revision;
+}
+
 Failure Agent::tick_on_primary(const client::TxnResult& current) {
-  const std::vector<client::Item>& items = current.results.front().items;
+  const std::vector<client::Item>& own = current.results.front().items;
   // This happens if the cluster is started from a copy of its disks.  It then reuses revisions.
-  if ((items.empty() ? current.revision : items.front().mod_revision) < status_revision_) {
+  if ((own.empty() || home_ ? current.revision : own.front().mod_revision) < status_revision_) {
     stop_writers();
     return other_history(destination_, current.info.cluster, status_revision_);
   }
+  const std::optional<std::vector<client::Item>> status = read_status(current);
+  const std::vector<client::Item> items = status.value_or(std::vector<client::Item>());
   const bool is_stalled = writers_ && writers_->session->is_stalled();
   if (!is_stalled) base_before_stall_ms_ = monitor_.base_time_ms;
   if (!items.empty() && items.front().lease != 0 && items.front().lease != lease_) {
@@ -235,12 +260,16 @@ Failure Agent::tick_on_primary(const client::TxnResult& current) {
     writers_->recorder.check_progress(current.revision);
     return std::nullopt;
   }
-  const auto written =
-      write_status(current.info.cluster, items.empty() ? 0 : items.front().mod_revision);
-  if (!written && written.error().kind == client::ErrorKind::kConditionFailed) return std::nullopt;
-  if (written) status_revision_ = written->revision;
-  // A cluster that refuses writes, for example with a full disk, still gets its backups.
-  if (!written) monitor_.log_failure("write " + key_, written.error());
+  if (status) {
+    const auto written =
+        write_status(current.info.cluster, items.empty() ? 0 : items.front().mod_revision);
+    if (!written && written.error().kind == client::ErrorKind::kConditionFailed)
+      return std::nullopt;
+    if (written && !home_) status_revision_ = written->revision;
+    // A cluster that refuses writes, for example with a full disk, still gets its backups.
+    if (!written && !home_) monitor_.log_failure("write " + key_, written.error());
+  }
+  if (home_) mark_time();
   if (Failure fatal = monitor_.fatal_error()) return fatal;
   if (writers_) {
     writers_->recorder.check_progress(current.revision);
@@ -295,24 +324,24 @@ void Agent::stand_by(const client::Item& holder) {
 client::Result<client::PutResult> Agent::write_status(const std::string& cluster,
                                                       uint64_t mod_revision) {
   if (lease_ != 0) {
-    const auto renewed = client_.keep_alive(lease_);
+    const auto renewed = status_client().keep_alive(lease_);
     if (!renewed && renewed.error().kind != client::ErrorKind::kNotFound) return renewed.error();
     if (!renewed) lease_ = 0;
   }
   if (lease_ == 0) {
-    const auto granted = client_.grant_lease(patience_of(options_));
+    const auto granted = status_client().grant_lease(patience_of(options_));
     if (!granted) return granted.error();
     lease_ = granted->id;
   }
   client::Condition unchanged{.mod_revision = {}, .absent = mod_revision == 0};
   if (mod_revision != 0) unchanged.mod_revision = mod_revision;
-  return client_.put(key_, monitor_.status_json(destination_, cluster), unchanged,
-                     {.lease = lease_});
+  return status_client().put(key_, monitor_.status_json(destination_, cluster), unchanged,
+                             {.lease = lease_});
 }
 
 // A standby can then take over at once.  If this fails, the lease expires.
 void Agent::release_key() {
-  if (lease_ != 0) static_cast<void>(client_.revoke_lease(std::exchange(lease_, 0)));
+  if (lease_ != 0) static_cast<void>(status_client().revoke_lease(std::exchange(lease_, 0)));
 }
 
 // At the first start, the cause is probably a wrong setting.
@@ -473,7 +502,13 @@ std::optional<client::Error> run_monitored_agent(const AgentOptions& options, Mo
                                                  const AgentWait& wait) {
   auto client = create_pinned(options.client);
   if (!client) return client.error();
-  Agent agent(options, monitor, std::move(*client));
+  std::optional<client::Client> home;
+  if (options.home) {
+    auto created = create_pinned(*options.home);
+    if (!created) return created.error();
+    home.emplace(std::move(*created));
+  }
+  Agent agent(options, monitor, std::move(*client), std::move(home));
   Failure failure;
   do {
     failure = agent.tick();

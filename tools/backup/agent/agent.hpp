@@ -32,6 +32,8 @@ struct AgentOptions {
   bool allows_plaintext = false;  // an encrypted cluster needs no key
   std::counting_semaphore<>* base_slots = nullptr;  // limits the concurrent bases of several agents
   bool all_keyspaces = false;                       // set by run_cluster_agent()
+  // Those of `default`, if the status key is there instead of among the keys of this keyspace.
+  std::optional<client::ClientOptions> home = {};
   std::string mount_point = mount_point_of(destination);  // at the start
 
   std::unique_ptr<Destination> open_destination() const {

@@ -39,6 +39,9 @@ class KeyspaceWorker {
     retry_time_.reset();
     monitor_.set_fatal_error(std::nullopt);
     options_.client = keyspace_options(common_.client, common_.token_dir, name, cluster);
+    if (name != "default")
+      options_.home =
+          keyspace_options(common_.client, common_.token_dir, "default", common_.client.cluster);
     running_ = std::async(std::launch::async, [this] { error_ = run(); });
   }
   // The agent then stores its remaining changes.  Call it before the destructor, which waits.

@@ -56,6 +56,8 @@ function backupView(item) {
 function healthView(backups, keys, stats) {
   const { status } = cluster;
   const { tone, title, detail, problems } = assess();
+  // The agent of the whole cluster keeps its status in `default`.
+  const noBackup = status.group ? h("a", { href: link("keyspaces") }, t.keyspaces) : t.noBackup;
   return h("section.card", { "aria-label": t.health },
     h("div.verdict", { class: tone }, icon(tone), h("div", h("h1", title), h("p.muted", detail))),
     problems.length > 0 && h("ul.problems", problems.map(problemView)),
@@ -66,7 +68,7 @@ function healthView(backups, keys, stats) {
       [t.revision, number(status.revision)],
       [t.dataSize, size(status.db_bytes)],
       [t.freeSpace, size(stats?.series.disk_free_bytes?.at(-1))],
-      [t.lastBackup, backups?.length === 0 ? t.noBackup : backups?.map(backupView) ?? "–"],
+      [t.lastBackup, backups?.length === 0 ? noBackup : backups?.map(backupView) ?? "–"],
     ]));
 }
 
@@ -117,7 +119,8 @@ export function overviewPage({ signal }) {
   let backups, keys;
   repeat(signal, 5000, async (signal) => {
     if (!mayPrefix("read", BACKUPS)) return;
-    backups = (await list({ prefix: BACKUPS, limit: 10, consistency: "stale" }, signal)).items;
+    const query = { prefix: BACKUPS, separator: "/", limit: 20, consistency: "stale" };
+    backups = (await list(query, signal)).items;
     const count = { counts: true, limit: 1, keys_only: true, consistency: "stale" };
     if (mayPrefix("read", "")) keys = (await get("/kv", count, { signal })).total;
   });
