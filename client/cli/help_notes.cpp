@@ -102,6 +102,8 @@ With only NAME, it prints the leader's key and value, or exits with 1 if there i
 --listen may omit a leader that has already resigned.
 )"},
     {"top", R"(
+Without --keyspace, it covers all keyspaces.
+
 Users and Addresses list the clients; one that has a certificate but no user appears with the
 name in its certificate.  Prefixes has the first load.prefix_depth folders of the keys; a
 transaction counts for the first key that it writes.  A watch lags if it is more than a second
@@ -173,8 +175,9 @@ To leave until_compacted, pass --history-keep recent as well as any new limits.
 A keyspace is moving while a replica joins or leaves.  It is degraded if a replica is
 missing, unreachable or lost, or if the replicas differ.  It is unavailable if it has no leader.
 
-LAST BACKUP is up to 20 s late.  It is none if no agent is storing files, or if the quota
-leaves no room for the agent's status key.
+LAST BACKUP is up to 20 s late.  It is none if no agent is storing files.
+
+AUTH has "separate" for a keyspace that admits no cluster users: see 'auth unify'.
 )"},
     {"keyspace delete", R"(
 It also needs --force if the keyspace has no leader.  From feature level 18, only a mirror can
@@ -380,6 +383,27 @@ node is also valid for localhost, 127.0.0.1 and ::1.
 Run 'cert rotate-ca begin', 'cert renew' and 'cert rotate-ca finish'.  After each, copy the
 directories to all nodes and users, and ca.crt to clients without a certificate.  Until the
 renewal, new certificates are signed by the old CA.  finish refuses while one depends on it.
+)"},
+    {"auth unify", R"(
+A keyspace is separate if it has turned auth on by itself, or if version 0.3.0 has left it in a
+secured cluster.  Afterwards it has the cluster's state of auth, and admits the users with a
+cluster-wide role.  Its local users, keys and leases stay.  Its root loses a password that it
+has inherited from 'default'.  Give the clients of an open keyspace their credentials first.
+
+The command shows who gains access, and asks.  It needs root in 'default' and in each keyspace:
+the same password or certificate, or --token-dir.  With --keyspace, that keyspace's root is enough.
+)"},
+    {"user add", R"(
+Without --keyspace, this is a cluster user, who can get roles in any keyspace:
+
+  kvstore-client --keyspace shop user grant alice root
+
+With --issuer, the user has no credential of its own.  A token of that issuer in the nodes'
+auth.issuers acts as the user if it has every --claim, exactly or in a list.
+)"},
+    {"user delete", R"(
+A cluster user loses access to every keyspace.  If a keyspace has a local user of this name, the
+command deletes the cluster user, and fails with the names of those keyspaces.
 )"},
     {"audit", R"(
 It needs no server.  Give it the files of all nodes, including rotated ones: it merges them by

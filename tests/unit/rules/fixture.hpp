@@ -62,7 +62,8 @@ class RulesFixture {
                                 .session_secret = std::string(kv::auth::kSecretBytes, 't'),
                                 .password_hash = "",
                                 .key_text = "text",
-                                .key_sha256 = "sum"};
+                                .key_sha256 = "sum",
+                                .inherited_hash = ""};
   MemoryStore store;
 
  private:

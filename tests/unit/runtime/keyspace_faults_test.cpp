@@ -74,16 +74,26 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "a keyspace that shrinks drops its lost repli
 }
 
 TEST_CASE_FIXTURE(KeyspaceCluster, "no keyspace is created to which root could not log in") {
-  grow_to(1);
+  uint32_t level = kv::kIdentityLevel;
+  SUBCASE("with cluster users") {}
+  SUBCASE("without them") {
+    level--;
+  }
+  add_stopped().options.replica.node.feature_level_max = level;
+  start(at(0));
   verb("auth.role.put", {{"name", "root"}});
   verb("auth.user.put", {{"name", "root"}, {"roles", {"root"}}});
   at(0).credential = "Bearer none";
   const std::string key = verb("auth.key.create", {{"user", "root"}})["key"];
   at(0).credential = "Bearer " + key;
   verb("auth.set", {{"state", "on"}, {"force", true}});
-  const Answer refusal = attempt("keyspace.create", {{"name", "events"}});
-  CHECK(refusal.status == KVS_E_CONFLICT);
-  CHECK(refusal.message.find("give root a password") != std::string::npos);
+  const Answer creation = attempt("keyspace.create", {{"name", "events"}});
+  if (level == kv::kIdentityLevel) {
+    CHECK(verb("auth.status", json::object(), "events")["user"] == "root");
+  } else {
+    CHECK(creation.status == KVS_E_CONFLICT);
+    CHECK(creation.message.find("give root a password") != std::string::npos);
+  }
 }
 
 TEST_CASE_FIXTURE(KeyspaceCluster, "a node is not removed while it is given a replica") {
