@@ -2,8 +2,10 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <string>
 
+#include "command.hpp"
 #include "json_out.hpp"
 #include "run.hpp"
 
@@ -26,6 +28,12 @@ int run_auth_change(const Options& options, client::Client& client, Io& io,
                     const AuthRequest& request, const std::string& message);
 
 int run_auth_unify(const Options& options, client::Client& client, Io& io);
+
+// `keyspace create --admin`: its options, and the steps before and after the creation.
+void add_admin_options(CLI::App& command, AuthOptions& auth);
+std::optional<client::Error> provide_admin(const Options& options, Io& io);
+std::optional<client::Error> appoint_admin(const Options& options,
+                                           const client::Keyspace& keyspace);
 
 // Returns a field as escaped text.  A list is joined by commas.  A missing or empty field is "-".
 std::string field_text(const Json& object, const char* name);

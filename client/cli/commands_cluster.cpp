@@ -147,14 +147,6 @@ std::string usage_of(const Json& status) {
       format_bytes(number("bytes")), bytes_max != 0 ? " of " + format_bytes(bytes_max) : "");
 }
 
-// For a command that changes one keyspace, which users may take for the whole cluster.
-void name_default(const Options& options, client::Client& client, Io& io) {
-  if (!options.keyspace.empty()) return;
-  const auto status = client.status();
-  if (status && sdk::parse_json<Json>(status->json).contains("other_keyspaces"))
-    io.err << "This was the keyspace 'default'.  For another one, pass --keyspace.\n";
-}
-
 int run_cluster_status(const Options& options, client::Client& client, Io& io) {
   const bool has_health = options.protocol == Protocol::kHttp;
   const auto status = client.status(has_health);
@@ -257,7 +249,6 @@ int run_member_list(const Options& options, client::Client& client, Io& io) {
 int run_transfer_leader(const Options& options, client::Client& client, Io& io) {
   const auto done = client.transfer_leader(options.node_id);
   if (!done) return fail(options, io, done.error());
-  name_default(options, client, io);
   return print_result(options, io, {{"node_id", options.node_id}, {"leader", true}},
                       "OK " + escape(options.node_id) + " is the leader\n");
 }
@@ -275,7 +266,6 @@ int run_compact(const Options& options, client::Client& client, Io& io) {
   }
   const auto done = client.compact(revision);
   if (!done) return fail(options, io, done.error());
-  name_default(options, client, io);
   if (options.format == Format::kJson) return print_json_text(options, io, done->json);
   io.out << "OK revisions from " << done->compacted_revision << " onward are readable\n";
   return kExitDone;

@@ -3,6 +3,7 @@
 
 #include <fmt/format.h>
 
+#include "auth_request.hpp"
 #include "command.hpp"
 #include "display.hpp"
 #include "exit_code.hpp"
@@ -103,10 +104,15 @@ int report_moves(const Options& options, client::Client& client, Io& io,
 
 int run_keyspace_create(const Options& options, client::Client& client, Io& io) {
   const client::NewKeyspace& wanted = options.keyspaces.keyspace;
+  const bool has_admin = !options.auth.name.empty();
+  if (const auto error = has_admin ? provide_admin(options, io) : std::nullopt)
+    return fail(options, io, *error);
   auto created = client.create_keyspace(wanted);
   if (created && !wanted.restore_on.empty())
     created = await_restore(options, client, io, wanted.name, wanted.restore_on);
   if (!created) return fail(options, io, created.error());
+  if (const auto error = has_admin ? appoint_admin(options, *created) : std::nullopt)
+    return fail(options, io, *error);
   const bool serves = !created->leader.empty();
   if (options.format == Format::kJson) {
     print_json_text(options, io, created->json);
@@ -267,6 +273,7 @@ void add_keyspace_commands(CLI::App& app, Options& options) {
   add_node(create, "--restore-on", given.keyspace.restore_on,
            "Start from the backup that a restore command with --as-keyspace has put on this node")
       ->type_name("NODE");
+  add_admin_options(create, options.auth);
   CLI::App& update = add("update", run_keyspace_update, "Change the settings that are given");
   add_settings(with_wait(update), given.keyspace.settings);
   update.callback([&update] {

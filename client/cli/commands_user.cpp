@@ -6,9 +6,11 @@
 #include <fmt/ranges.h>
 
 #include "auth_request.hpp"
+#include "backup/manifest.hpp"
 #include "command.hpp"
 #include "commands_backup.hpp"
 #include "credentials.hpp"
+#include "exit_code.hpp"
 #include "other_keyspaces.hpp"
 
 namespace kvstore::cli {
@@ -25,25 +27,47 @@ client::Result<std::string> ask_new_password(const std::string& user) {
                        "the two passwords differ"};
 }
 
-// Also names the service keys that have ended with a password.
-void print_change(const Options& options, const Json& user, const std::string& outcome, Io& io) {
+// Also names the service keys that have ended with a password.  `keys` are those of other
+// keyspaces.
+void print_change(const Options& options, const Json& user, const std::string& outcome, Io& io,
+                  std::vector<Json> keys) {
   io.out << "OK user " << escape(options.auth.name) << ' ' << outcome << '\n';
-  for (const Json& key : field_objects(user, "revoked_keys")) {
+  for (Json& key : field_objects(user, "revoked_keys")) keys.push_back(std::move(key));
+  for (const Json& key : keys) {
     io.out << "Revoked service key " << field_text(key, "id") << " of user "
-           << field_text(key, "user") << ", label " << field_text(key, "label") << '\n';
+           << field_text(key, "user")
+           << (key.contains("keyspace") ? " in " + field_text(key, "keyspace") : "") << ", label "
+           << field_text(key, "label") << '\n';
   }
 }
 
-int change_user(const Options& options, client::Client& client, Io& io, const AuthRequest& request,
-                const std::string& outcome) {
-  return run_auth_request(options, client, io, request,
-                          [&](const Json& user) { print_change(options, user, outcome, io); });
+// Returns the keys that the other keyspaces revoke with the user's password, as far as the caller
+// may list them.
+std::vector<Json> find_made_keys(const Options& options, std::vector<client::Keyspace> others) {
+  std::erase_if(others, [](const client::Keyspace& one) { return one.unified != true; });
+  std::vector<Json> found;
+  const auto find = [&](const std::string& name,
+                        client::Client& own) -> std::optional<client::Error> {
+    const auto list = own.auth_json("GET", "/keys");
+    if (!list) return list.error();
+    for (Json& key : field_objects(sdk::parse_json<Json>(*list), "keys")) {
+      if (key["made_by"] == options.auth.name) found.emplace_back(key)["keyspace"] = name;
+    }
+    return std::nullopt;
+  };
+  in_each(options, others, find);
+  return found;
 }
 
-// Sends `body` with the new password.
-int put_user(const Options& options, client::Client& client, Io& io, Json body,
-             const std::string& outcome) {
-  const AuthOptions& auth = options.auth;
+int change_user(const Options& options, client::Client& client, Io& io, const AuthRequest& request,
+                const std::string& outcome, const std::vector<Json>& made_keys = {}) {
+  return run_auth_request(options, client, io, request, [&](const Json& user) {
+    print_change(options, user, outcome, io, made_keys);
+  });
+}
+
+// Returns `body` with the new password, or with the issuer.
+client::Result<Json> with_login(const AuthOptions& auth, Io& io, Json body) {
   if (!auth.issuer.empty()) {
     body["issuer"] = auth.issuer;
     body["claims"] = auth.claims;
@@ -53,22 +77,38 @@ int put_user(const Options& options, client::Client& client, Io& io, Json body,
     const bool is_hash = !auth.password_hash_file.empty();
     const std::string& file = is_hash ? auth.password_hash_file : auth.new_password_file;
     const auto secret = file.empty() ? ask_new_password(auth.name) : read_secret(file, io);
-    if (!secret) return fail(options, io, secret.error());
+    if (!secret) return secret.error();
     body[is_hash ? "password_hash" : "password"] =
         is_hash ? std::string(sdk::trim(*secret)) : *secret;
   }
-  return change_user(options, client, io, {"PUT", auth_path("users", auth.name), body}, outcome);
+  return body;
 }
 
 int run_user_add(const Options& options, client::Client& client, Io& io) {
-  return put_user(options, client, io, {{"exists", false}, {"roles", options.auth.roles}}, "added");
+  const auto body =
+      with_login(options.auth, io, {{"exists", false}, {"roles", options.auth.roles}});
+  if (!body) return fail(options, io, body.error());
+  return change_user(options, client, io, {"PUT", auth_path("users", options.auth.name), *body},
+                     "added");
 }
 
 int run_user_passwd(const Options& options, client::Client& client, Io& io) {
-  Json body{{"exists", true}};
-  if (options.auth.keeps_keys) body["keep_keys"] = true;
-  return put_user(options, client, io, std::move(body),
-                  options.auth.no_password ? "has no password" : "has a new password");
+  const AuthOptions& auth = options.auth;
+  auto body = with_login(auth, io, {{"exists", true}});
+  if (!body) return fail(options, io, body.error());
+  std::vector<Json> made_keys;
+  if (auth.keeps_keys) {
+    (*body)["keep_keys"] = true;
+  } else if (const auto others = other_keyspaces(options, client)) {
+    made_keys = find_made_keys(options, *others);
+  }
+  const int code =
+      change_user(options, client, io, {"PUT", auth_path("users", auth.name), *body},
+                  auth.no_password ? "has no password" : "has a new password", made_keys);
+  if (code == kExitDone && auth.name == "root" && !options.keyspace.empty() &&
+      options.keyspace != "default")
+    io.err << "This was the keyspace's own root.  For the cluster's, omit --keyspace.\n";
+  return code;
 }
 
 std::string password_text(const Json& user) {
@@ -120,17 +160,19 @@ client::Result<std::vector<std::string>> find_namesakes(
 }
 
 int run_user_delete(const Options& options, client::Client& client, Io& io) {
-  // These two come first, because the caller may be the user.
+  // These come first, because the caller may be the user.
   const auto others = other_keyspaces(options, client);
   const auto local = others ? find_namesakes(options, *others) : others.error();
   const std::string& name = options.auth.name;
   const AuthRequest request{"DELETE", auth_path("users", name)};
-  if (local && local->empty()) return change_user(options, client, io, request, "deleted");
+  const auto made_keys = others ? find_made_keys(options, *others) : std::vector<Json>();
+  if (local && local->empty())
+    return change_user(options, client, io, request, "deleted", made_keys);
   const auto deleted = client.auth_json(request.method, request.path);
   if (!deleted && deleted.error().code != "user_not_found")
     return fail(options, io, deleted.error());
   if (deleted && options.format == Format::kTable)
-    print_change(options, sdk::parse_json<Json>(*deleted), "deleted", io);
+    print_change(options, sdk::parse_json<Json>(*deleted), "deleted", io, made_keys);
   if (!local) {
     client::Error error = local.error();
     error.message += fmt::format("; a local user '{}' may remain there", name);
@@ -207,6 +249,46 @@ void add_issuer_options(CLI::App& command, AuthOptions& auth) {
 }
 
 }  // namespace
+
+void add_admin_options(CLI::App& command, AuthOptions& auth) {
+  CLI::Option* admin =
+      command
+          .add_option("--admin", auth.name,
+                      "Give this cluster user the role root there; a missing one is created")
+          ->type_name("USER");
+  add_password_options(command, auth);
+  for (const char* name : {"--new-password-file", "--password-hash-file", "--no-password"})
+    command.get_option(name)->needs(admin);
+}
+
+std::optional<client::Error> provide_admin(const Options& options, Io& io) {
+  auto home =
+      client::Client::create(backup::keyspace_options(options.client_options(), "", "default", ""));
+  if (!home) return home.error();
+  const AuthOptions& auth = options.auth;
+  const std::string path = auth_path("users", auth.name);
+  auto user = home->auth_json("GET", path);
+  if (user && !(auth.new_password_file + auth.password_hash_file).empty())
+    io.err << "The user " << escape(auth.name) << " exists, and keeps its password.\n";
+  if (!user && user.error().code == "user_not_found") {
+    const auto body = with_login(auth, io, {{"exists", false}});
+    user = body ? home->auth_json("PUT", path,
+                                  body->dump(-1, ' ', false, Json::error_handler_t::replace))
+                : body.error();
+  }
+  return user ? std::nullopt : std::optional(user.error());
+}
+
+std::optional<client::Error> appoint_admin(const Options& options,
+                                           const client::Keyspace& keyspace) {
+  const auto grant = [&](const std::string&, client::Client& own) {
+    const auto user = own.auth_json("PUT", auth_path("users", options.auth.name) + "/roles/root");
+    return user ? std::nullopt : std::optional(user.error());
+  };
+  std::optional<client::Error> error = in_each(options, {keyspace}, grant);
+  if (error) error->message += "; it exists, but has no administrator: see 'user grant'";
+  return error;
+}
 
 void add_user_commands(CLI::App& app, Options& options) {
   CLI::App& user = add_group(app, "user", "Manage users");

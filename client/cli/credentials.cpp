@@ -20,7 +20,7 @@
 namespace kvstore::cli {
 namespace {
 
-constexpr size_t kSecretBytesMax = 4096;
+constexpr size_t kSecretBytesMax = 16384;  // the token of an outside issuer can list many groups
 
 client::Error secret_error(std::string message) {
   return {client::ErrorKind::kInvalidArgument, "invalid_argument", std::move(message)};
@@ -97,7 +97,7 @@ client::Result<std::string> read_secret(const std::string& path, Io& io,
     const std::string_view line = c == '\n' ? sdk::parse_secret(text, &problem).value_or("") : "";
     if (!(path == "-" ? line : sdk::trim(line)).empty()) break;
     if (text.size() > kSecretBytesMax) {
-      return secret_error(name + ": the first line is longer than 4096 bytes");
+      return secret_error(name + ": the first line is longer than 16384 bytes");
     }
   }
   if (in.bad()) return secret_error(file_error(name));

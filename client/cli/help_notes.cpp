@@ -115,7 +115,7 @@ two at once.  A * ends a prefix.  A - stands for no user, for a call without a k
 read that was refused before it named one.  Keys that you may not read appear as (hidden).
 
 Each node tracks 1,024 rows for each table and drops the smallest, so small figures may be too
-low.  The command covers one keyspace, and needs a leader and the capability maintain.
+low.  The command needs a leader and the capability maintain.
 )"},
     {"cluster-status", R"(
 MATCH is the last log entry that a member has, and LAG the number that it lacks.  STATE says
@@ -398,7 +398,7 @@ Without --keyspace, this is a cluster user, who can get roles in any keyspace:
 
   kvstore-client --keyspace shop user grant alice root
 
-With --issuer, the user has no credential of its own.  A token of that issuer in the nodes'
+With --issuer, the user needs no credential of its own.  A token of that issuer in the nodes'
 auth.issuers acts as the user if it has every --claim, exactly or in a list.
 )"},
     {"user delete", R"(

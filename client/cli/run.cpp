@@ -38,7 +38,8 @@ const char* advice_for(const Options& options, const client::Error& error) {
   if (code == "unauthenticated") {
     return "Pass --user, --token-file, or --tls with the certificate of an existing user.\n";
   }
-  if (code == "invalid_token") return "Run 'auth login' again, or use another service key.\n";
+  if (code == "invalid_token")
+    return "Run 'auth login' again, or use another key or token.  A local user needs --keyspace.\n";
   if (code == "permission_denied") return "'auth status' shows the current user and its roles.\n";
   if (code == "keyspace_not_found") return "'keyspace list' shows the keyspaces.\n";
   if (code == "hosts_keyspaces")
@@ -64,6 +65,19 @@ std::string with_flags(const Options& options, std::string message) {
   return message;
 }
 
+// These concern one keyspace, which users may take for the whole cluster.
+constexpr std::string_view kCommandsOfOneKeyspace[] = {
+    "compact",        "export",    "key list",        "lease list", "mirror status",
+    "namespace list", "role list", "transfer-leader", "user list"};
+
+void name_default(const Options& options, client::Client& client, Io& io) {
+  if (!options.keyspace.empty() || std::ranges::count(kCommandsOfOneKeyspace, options.command) == 0)
+    return;
+  const auto status = client.status();
+  if (status && sdk::parse_json<Json>(status->json).contains("other_keyspaces"))
+    io.err << "This was the keyspace 'default'.  For another one, pass --keyspace.\n";
+}
+
 }  // namespace
 
 int fail(const Options& options, Io& io, const client::Error& error) {
@@ -87,8 +101,7 @@ int fail(const Options& options, Io& io, const client::Error& error) {
     suggest_prefix(options, io);
   if (error.kind == client::ErrorKind::kUnauthenticated && !options.keyspace.empty() &&
       options.keyspace != "default")
-    io.err << "The keyspace '" << options.keyspace
-           << "' has users of its own: those of 'default' do not apply.\n";
+    io.err << "If 'keyspace list' shows this keyspace as separate, only its own users apply.\n";
   if (!request.id.empty() && error.code != "request_too_old") {
     io.err << "To retry safely, run it again with --request-id " << escape(request.id)
            << " --request-revision " << request.revision << '\n';
@@ -146,6 +159,7 @@ int run(int argc, const char* const* argv, Io& io) {
   if (!client) return fail(options, io, client.error());
   const int code = options.handler(options, *client, io);
   io.out.flush();
+  if (code == kExitDone) name_default(options, *client, io);
   // A failed write to standard output, such as on a full disk, must not look like success.
   if (!io.out && !reader_has_ended(io)) {
     io.err << "kvstore-client: cannot write to standard output\n";

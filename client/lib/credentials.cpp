@@ -14,7 +14,7 @@
 namespace kvstore::client {
 namespace {
 
-constexpr size_t kTokenBytesMax = 4096;
+constexpr size_t kTokenBytesMax = 16384;
 // A longer session is renewed as if it had this length.
 constexpr uint64_t kSessionMsMax = uint64_t{24} * 3600 * 1000;
 constexpr std::chrono::milliseconds kLoginWaitInterval{50};
@@ -71,7 +71,7 @@ Result<std::shared_ptr<Credentials>> Credentials::create(const ClientOptions& op
 std::optional<Error> Credentials::set_secret(std::string_view text) {
   if (!has_password()) {
     if (!is_token(text))
-      return invalid_credential("the token must be 1 to 4096 visible ASCII characters");
+      return invalid_credential("the token must be 1 to 16384 visible ASCII characters");
     token_.text = text;
     return std::nullopt;
   }

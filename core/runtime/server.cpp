@@ -139,6 +139,7 @@ Status Server::Impl::find_restore(const IdentityFile* known) {
   Result<std::optional<RestoreFile>> found = find_restore_file(
       data_dir(), known, options.cluster.bootstrap, options.master_keys.restore_key);
   if (found) restore = std::move(*found);
+  if (restore) restore->root_password_hash = options.replica.auth.root_password_hash;
   return found.status();
 }
 

@@ -1,5 +1,6 @@
 #include "host/issuers/issuer.hpp"
 
+#include <algorithm>
 #include <functional>
 #include <utility>
 
@@ -14,9 +15,11 @@ namespace {
 
 // This is how long a withdrawn key may still be accepted.
 constexpr std::chrono::minutes kRefreshInterval{5};
-// After a failure, for `jwks_file`, and between two refreshes that tokens have caused.
+// After a failure, for `jwks_file`, and while tokens are refused.
 constexpr std::chrono::seconds kShortInterval{10};
-constexpr std::chrono::seconds kSaveInterval{1};
+// For a key that may be new.  It is shorter than the time for which clients repeat a request.
+constexpr std::chrono::seconds kShortestInterval{1};
+constexpr size_t kKeyIdsMax = 256;
 
 Result<KeySet> read_key_set(const std::string& path) {
   const Result<std::string> text = read_whole_file(path);
@@ -34,62 +37,88 @@ Issuer::Issuer(IssuerConfig config, std::string data_dir)
                  ".json") {}
 
 Status Issuer::load() {
+  if (config_.url.empty()) return invalid("url: it is missing");
+  if (config_.audience.empty()) return invalid("audience: it is missing");
+  if (config_.url.find("/.well-known/") != std::string::npos)
+    return invalid("url: it must be the claim 'iss' of the tokens, without /.well-known/");
   const bool has_file = !config_.jwks_file.empty();
   if (has_file && !config_.jwks_url.empty()) return invalid("jwks_url: remove it, or jwks_file");
   if (Status s = has_file ? Status() : check_download(config_); !s.ok()) return s;
   const Result<KeySet> keys =
       read_key_set(has_file ? config_.jwks_file : layout::path(data_dir_, file_name_));
-  if (!keys) return has_file ? invalid("jwks_file: " + keys.status().message()) : Status();
+  if (Status s = keys ? keys->check_usable() : keys.status(); !s.ok())
+    return has_file ? invalid("jwks_file: " + s.message()) : Status();
   keys_ = std::make_shared<const KeySet>(*keys);
   saved_ = keys->json();
   return Status();
 }
 
 void Issuer::start() {
-  is_demanded_ = true;
   thread_ = std::jthread(std::bind_front(&Issuer::run, this));
 }
 
-Result<std::shared_ptr<const KeySet>> Issuer::keys_with(Bytes key_id) {
-  const std::lock_guard lock(mutex_);
-  if (keys_ != nullptr && keys_->has_key(key_id)) return keys_;
-  if (const Clock::time_point now = Clock::now(); now >= next_demand_ && !is_demanded_) {
-    next_demand_ = now + kShortInterval;
-    is_demanded_ = true;
-    wake_.notify_one();
-  }
-  if (!problem_.empty()) {
-    return Status(Code::kUnreachable,
-                  "this node does not have the token's key, and cannot get the keys of its issuer: "
-                  "see the node's log");
-  }
-  if (is_demanded_)
-    return Status(Code::kUnreachable, "this node is getting the keys of the issuer: try again");
-  return Status(Code::kUnauthenticated,
-                "the token is signed with a key that its issuer does not list",
-                Reason::kInvalidToken);
+Status Issuer::verify(const std::string& token, Bytes key_id) {
+  std::unique_lock lock(mutex_);
+  const std::shared_ptr<const KeySet> keys = keys_;
+  if (keys == nullptr || !keys->has_key(key_id)) return seek_key(key_id);
+  lock.unlock();
+  if (keys->verifies(token, key_id)) return Status();
+  lock.lock();
+  refresh_after(kShortInterval);  // the id may stand for a new key
+  return {Code::kUnauthenticated,
+          "the token has no valid signature of its issuer, with RS256 to RS512 or ES256 to ES512",
+          Reason::kInvalidToken};
 }
 
-Result<KeySet> Issuer::fetch() const {
+// A refusal is final for the client, so it needs a set that is newer than the first such token.
+Status Issuer::seek_key(Bytes key_id) {
+  const size_t id = std::hash<Bytes>()(key_id);
+  const bool is_unlisted = unlisted_ids_.contains(id);
+  if (!is_unlisted && sought_ids_.size() < kKeyIdsMax) sought_ids_.insert(id);
+  refresh_after(is_unlisted ? kShortInterval : kShortestInterval);
+  if (is_unlisted) {
+    return {Code::kUnauthenticated, "the token's 'kid' names no usable key that its issuer lists",
+            Reason::kInvalidToken};
+  }
+  return {Code::kUnreachable,
+          problem_.empty() ? "this node is getting the keys of the issuer: try again"
+                           : "this node does not have the token's key, and cannot get the keys of "
+                             "its issuer: see the node's log"};
+}
+
+void Issuer::refresh_after(Clock::duration interval) {
+  due_ = std::min(due_, began_ + interval);
+  wake_.notify_one();
+}
+
+Result<KeySet> Issuer::fetch(const std::stop_token& stop) const {
   if (!config_.jwks_file.empty()) return read_key_set(config_.jwks_file);
-  const Result<std::string> text = download_keys(config_);
+  const Result<std::string> text = download_keys(config_, stop);
   return text ? KeySet::parse(*text) : text.status();
 }
 
-void Issuer::refresh() {
-  const Result<KeySet> keys = fetch();
-  const std::lock_guard lock(mutex_);
-  const std::string problem = keys.status().message();
-  if (problem != problem_ && !keys) {
-    KVS_LOG(kWarn, "auth", "cannot refresh the keys of the issuer {}{}: {}", config_.url,
-            keys_ != nullptr ? ", and keeps the last ones" : "", problem);
-  } else if (keys && (keys_ == nullptr || keys_->json() != keys->json() || problem != problem_)) {
+void Issuer::refresh(const std::stop_token& stop) {
+  std::unique_lock lock(mutex_);
+  began_ = Clock::now();
+  due_ = began_ + kRefreshInterval;
+  std::set<size_t> sought = std::exchange(sought_ids_, {});
+  lock.unlock();
+  const Result<KeySet> keys = fetch(stop);
+  if (stop.stop_requested()) return;
+  lock.lock();
+  const std::string problem = (keys ? keys->check_usable() : keys.status()).message();
+  const bool has_changed = keys && (keys_ == nullptr || keys_->json() != keys->json());
+  if (problem.empty() && (has_changed || !problem_.empty())) {
     KVS_LOG(kInfo, "auth", "has the current keys of the issuer {}", config_.url);
-    keys_ = std::make_shared<const KeySet>(*keys);
+  } else if (problem != problem_) {
+    KVS_LOG(kWarn, "auth", "cannot refresh the keys of the issuer {}{}: {}", config_.url,
+            !keys && keys_ != nullptr ? ", and keeps the last ones" : "", problem);
   }
   problem_ = problem;
-  is_demanded_ = false;
-  due_ = Clock::now() + (keys && config_.jwks_file.empty() ? kRefreshInterval : kShortInterval);
+  if (has_changed) keys_ = std::make_shared<const KeySet>(*keys);
+  if (unlisted_ids_.size() > kKeyIdsMax) unlisted_ids_.clear();
+  if (keys) unlisted_ids_.merge(sought);
+  if (!problem.empty() || !config_.jwks_file.empty()) refresh_after(kShortInterval);
 }
 
 // A directory without the node's identity must stay empty, or it would look like foreign data.
@@ -106,10 +135,10 @@ void Issuer::save() {
 void Issuer::run(const std::stop_token& stop) {
   while (!stop.stop_requested()) {
     std::unique_lock lock(mutex_);
-    const bool is_due = wake_.wait_for(lock, stop, kSaveInterval,
-                                       [this] { return is_demanded_ || Clock::now() >= due_; });
+    const bool is_due =
+        wake_.wait_for(lock, stop, kShortestInterval, [this] { return Clock::now() >= due_; });
     lock.unlock();
-    if (is_due && !stop.stop_requested()) refresh();
+    if (is_due && !stop.stop_requested()) refresh(stop);
     save();
   }
 }

@@ -8,6 +8,7 @@
 #include <condition_variable>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
 #include <thread>
 
@@ -26,15 +27,19 @@ class Issuer {
   void start();
 
   const IssuerConfig& config() const { return config_; }
-  // Returns a set that has the key.  Otherwise it asks for a refresh: UNREACHABLE until one has
+  // Checks the token's signature.  For an unknown key, it returns UNREACHABLE until a refresh has
   // succeeded, and UNAUTHENTICATED afterwards.
-  Result<std::shared_ptr<const KeySet>> keys_with(Bytes key_id);
+  Status verify(const std::string& token, Bytes key_id);
 
  private:
   using Clock = std::chrono::steady_clock;
 
-  Result<KeySet> fetch() const;
-  void refresh();
+  // These two need the mutex.
+  Status seek_key(Bytes key_id);
+  void refresh_after(Clock::duration interval);  // from the beginning of the last one
+
+  Result<KeySet> fetch(const std::stop_token& stop) const;
+  void refresh(const std::stop_token& stop);
   void save();
   void run(const std::stop_token& stop);
 
@@ -45,9 +50,9 @@ class Issuer {
   std::mutex mutex_;  // guards what follows
   std::condition_variable_any wake_;
   std::shared_ptr<const KeySet> keys_;  // null: none yet
-  Clock::time_point due_;               // of the next refresh
-  Clock::time_point next_demand_;       // an unknown key causes no earlier refresh
-  bool is_demanded_ = false;
+  Clock::time_point began_, due_;       // the last refresh, and the next one
+  // Hashes of unknown keys' ids: those that wait for a refresh, and those that it has not brought.
+  std::set<size_t> sought_ids_, unlisted_ids_;
   std::string problem_;  // of the last refresh
 
   std::jthread thread_;

@@ -28,7 +28,7 @@ Status bad_token(const std::string& why) {
 nlohmann::json decode_part(Bytes part) {
   std::string text;
   if (!sdk::base64url_decode(part, &text)) return nullptr;
-  return sdk::parse_json<nlohmann::json>(text, {.depth_max = 8, .elements_max = 4096});
+  return sdk::parse_json<nlohmann::json>(text, {.depth_max = 8, .elements_max = 1024});
 }
 
 void add_claims(const std::string& name, const nlohmann::json& value, OutsideToken* out) {
@@ -90,10 +90,7 @@ Result<OutsideToken> Issuers::check(Bytes token, uint64_t wall_ms) {
       issuers_, [&](const Issuer& one) { return claims["iss"] == one.config().url; });
   if (issuer == issuers_.end()) return bad_token("is not from an issuer in auth.issuers");
   const std::string key_id = header["kid"].is_string() ? header["kid"] : "";
-  const Result<std::shared_ptr<const KeySet>> keys = issuer->keys_with(key_id);
-  if (!keys) return keys.status();
-  if (!(*keys)->verifies(std::string(token), key_id))
-    return bad_token("has no valid signature of its issuer, with RS256 to RS512 or ES256 to ES512");
+  if (Status s = issuer->verify(std::string(token), key_id); !s.ok()) return s;
   return read_claims(claims, issuer->config(), wall_ms);
 }
 

@@ -121,12 +121,16 @@ Result<KeySet> KeySet::parse(const std::string& json) {
   ERR_clear_error();
   if (set.keys_.size() > kIssuerKeysMax)
     return invalid("it has more than " + std::to_string(kIssuerKeysMax) + " keys");
-  if (!set.keys_.empty()) return set;
+  return set;
+}
+
+Status KeySet::check_usable() const {
+  if (!keys_.empty()) return Status();
   return invalid("it has no key for RS256 to RS512 with 2048 to 8192 bits, or for ES256 to ES512");
 }
 
 bool KeySet::has_key(Bytes id) const {
-  return id.empty() || std::ranges::count(keys_, id, &Key::id) != 0;
+  return (id.empty() && keys_.size() == 1) || std::ranges::count(keys_, id, &Key::id) != 0;
 }
 
 bool KeySet::verifies(const std::string& token, Bytes id) const {

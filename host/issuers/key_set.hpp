@@ -17,10 +17,11 @@ namespace kvstore::host::issuers {
 class KeySet {
  public:
   // Reads a JSON Web Key Set.  Skips the keys that are weak, unsupported or not for signatures.
-  // INVALID if none is left.
   static Result<KeySet> parse(const std::string& json);
 
-  // A token with an empty `id` may be signed by any key.
+  // Returns INVALID if no key is left.
+  Status check_usable() const;
+  // `id` may be empty if there is only one key, as in OpenID Connect Core 1.0, section 10.1.
   bool has_key(Bytes id) const;
   bool verifies(const std::string& token, Bytes id) const;
   // The text from which it was read.

@@ -27,7 +27,8 @@ def test_a_power_cut_of_the_server():
     for size in 0, 20:
         with Cluster() as cluster, ScriptedAgent(cluster, "--base-min=100ms") as agent:
             agent.wait_saved()
-            agent.wait_saved(put(cluster[0], "a", "v"))
+            for _ in range(2):  # the agent may still be checking the newest file, which it would store again
+                agent.wait_saved(put(cluster[0], "a", "v"))
             agent.hook("exit 1")
             for file in agent.destination.glob("*/*.changes"):
                 with open(file, "r+b") as opened:

@@ -9,12 +9,22 @@ from .environment import TIMEOUT
 from .processes import free_port
 from .programs import client
 from .protocol import make_channel, make_stub
+from .servers import basic
 
 
 def create(node, name, **settings):
     created = ok(node, "POST", f"/keyspaces?timeout={TIMEOUT}s", {"name": name, **settings})
     wait_for(f"{name} to be ok", lambda: ok(node, "GET", "/keyspaces/" + name)["status"] == "ok")
     return created
+
+
+def secure_alone(node, keyspace, password):
+    """Makes a keyspace of an open cluster separate.  Returns the node with the login of its root."""
+    base, root = f"/keyspaces/{keyspace}/auth", node.using(authorization=basic("root", password))
+    ok(node, "PUT", base + "/roles/root", {})
+    ok(node, "PUT", base + "/users/root", {"roles": ["root"], "password": password})
+    ok(root, "PUT", base, {"state": "on", "force": True})
+    return root
 
 
 def await_plan(node, *lost):

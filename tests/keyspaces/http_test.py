@@ -220,9 +220,9 @@ def test_a_new_keyspace_is_never_open():
             return found == {401}
         wait_for("the keyspace to ask for a user", refuses_everywhere)
         ok(cluster[1], "PUT", "/keyspaces/events/kv/k", "v")
-        wait_for("the states of auth", lambda: ["on", "on", "off"] == [
+        wait_for("the states of auth", lambda: ["on", "on", "on"] == [
             one["auth"] for one in ok(cluster[0], "GET", "/keyspaces")["keyspaces"]])
-        assert "users of its own" in client(cluster[0], "--keyspace=events", "get", "k", code=6)
+        assert "only its own users" in client(cluster[0], "--keyspace=events", "get", "k", code=6)
 
 
 def test_a_new_keyspace_reports_its_inherited_auth():

@@ -7,7 +7,7 @@ import time
 
 from harness import Cluster, equal, wait_for
 from harness.api import ok, refusal, request, turn_auth_on
-from harness.keyspaces import add_host, await_agreement, create
+from harness.keyspaces import add_host, await_agreement, create, secure_alone
 from harness.pki import Pki
 from harness.programs import client
 from harness.servers import basic
@@ -25,14 +25,6 @@ def as_root(cluster, password="secret"):
     file.touch(0o600)
     file.write_text(password)
     return "--user=root", "--password-file", file
-
-
-def secure_alone(node, keyspace, password):
-    base, root = f"/keyspaces/{keyspace}/auth", node.using(authorization=basic("root", password))
-    ok(node, "PUT", base + "/roles/root", {})
-    ok(node, "PUT", base + "/users/root", {"roles": ["root"], "password": password})
-    ok(root, "PUT", base, {"state": "on", "force": True})
-    return root
 
 
 def test_auth_and_the_password_of_root_cover_every_keyspace():
@@ -224,3 +216,26 @@ def test_top_covers_every_keyspace():
 
         wait_for("the load", has_the_load)
         assert "KEYSPACE" in client(node, "top")
+
+
+def test_keys_end_with_the_password_that_made_them_in_any_keyspace():
+    with Cluster(1, settings=QUICK) as cluster:
+        node, file = cluster[0], cluster.dir / "new"
+        turn_auth_on(cluster)
+        file.touch(0o600)
+        file.write_text("hers")
+        client(node, *as_root(cluster), "keyspace", "create", "shop", "--admin=ann", "--new-password-file", file)
+        ann = node.using(authorization=basic("ann", "hers"))
+
+        def new_key(maker, path="/keyspaces/shop"):
+            return "Bearer " + ok(maker, "POST", path + "/auth/keys", {"user": "root" if path else "ann"})["key"]
+
+        of_root = new_key(node)
+        for command in ["passwd", "ann", "--new-password-file", file], ["delete", "ann"]:
+            keys = [new_key(ann), new_key(node.using(authorization=new_key(ann, "")))]
+            keys.append(new_key(node.using(authorization=keys[0])))
+            ok(ann, "POST", "/auth/logout")
+            ok(node, "PUT", "/auth/users/ann", {"password": "hers", "keep_keys": True})
+            equal({status_in(node, "shop", key) for key in keys}, {200})
+            equal(client(node, *as_root(cluster), "user", *command).count("of user root in shop"), 3)
+            equal([status_in(node, "shop", key) for key in [of_root, *keys]], [200, 401, 401, 401])

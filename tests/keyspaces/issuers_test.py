@@ -7,6 +7,7 @@ import contextlib
 import hmac
 import http.server
 import json
+import socket
 import ssl
 import threading
 import time
@@ -47,13 +48,14 @@ class Key:
 
 
 class Issuer(http.server.ThreadingHTTPServer):
-    def __init__(self, pki):
-        super().__init__(("127.0.0.1", 0), Discovery)
+    def __init__(self, pki, host="127.0.0.1"):
+        super().__init__((host, 0), Discovery)
         self.pki = pki  # keeps its files
         folder, context = pki.node("issuer"), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(folder / "node.crt", folder / "node.key")
         self.socket = context.wrap_socket(self.socket, server_side=True)
-        self.url, self.keys, self.is_down = f"https://127.0.0.1:{self.server_port}", [Key("first")], False
+        self.url, self.keys, self.is_down = f"https://{host}:{self.server_port}", [Key("first")], False
+        self.keys_url, self.logins = self.url + "/keys", set()
         self.settings = {"url": self.url, "audience": AUDIENCE, "ca_file": str(folder / "ca.crt")}
 
     def token(self, key=None, header=None, sign=None, **claims):
@@ -67,10 +69,11 @@ class Issuer(http.server.ThreadingHTTPServer):
 class Discovery(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         issuer = self.server
+        issuer.logins.add(self.headers["Authorization"])
         self.send_response(503 if issuer.is_down else 200)
         self.end_headers()
         self.wfile.write(json.dumps({"keys": [key.jwk() for key in issuer.keys]} if self.path == "/keys" else
-                                    {"issuer": issuer.url, "jwks_uri": issuer.url + "/keys"}).encode())
+                                    {"issuer": issuer.url, "jwks_uri": issuer.keys_url}).encode())
 
     def log_message(self, *_):
         pass
@@ -114,7 +117,7 @@ def test_a_token_has_the_roles_of_the_users_that_it_matches():
         equal(refusal(holder(node, token), "POST", "/auth/keys", {})[0], 403)
         file = cluster.dir / "token"
         file.touch(0o644)
-        file.write_text(token)
+        file.write_text(issuer.token(groups=["dev", *(f"{number:040}" for number in range(150))]))
         equal(client(node, "--token-file", file, "--keyspace=shop", "get", "k"), "v\n")
 
         lease = ok(holder(node, token), "POST", "/keyspaces/shop/leases", {"ttl": "1h"})["id"]
@@ -153,15 +156,24 @@ def test_forged_and_foreign_tokens_are_refused_and_never_logged():
 def test_keys_rotate_and_outlast_their_issuer():
     with site() as (cluster, issuer):
         node, old = cluster[0], issuer.token()
-        issuer.keys = [Key("second", "EC")]
-        wait_for("the new key", lambda: status_of(node, issuer.token()) == 200)
-        wait_for("the end of the old key", lambda: status_of(node, old) == 401)
+
+        def accepts_the_new_key():
+            assert (status := status_of(node, issuer.token())) != 401
+            return status == 200
+
+        for key in Key("interim"), Key("second", "EC"):
+            issuer.keys = [key]
+            while not accepts_the_new_key():
+                time.sleep(0.05)
+            wait_for("the end of the old key", lambda: status_of(node, old) == 401)
         wait_for("the saved keys", lambda: any("second" in file.read_text() for file in node.data_dir.glob("issuer-*.json")))
         issuer.is_down = True
         node.restart()
         wait_for("the keyspace", lambda: status_of(node, issuer.token()) == 200)
         equal(status_of(node, issuer.token(Key("third"))), 503)
         wait_for("the warning", lambda: "HTTP status 503" in node.log())
+        last, issuer.keys, issuer.is_down = issuer.token(), [], False
+        wait_for("the end of the last key", lambda: status_of(node, last) == 401)
 
 
 def test_a_watch_ends_with_its_token():
@@ -188,3 +200,32 @@ def test_keys_come_only_from_a_trusted_source():
             ok(node, "PUT", "/auth/users/devs", {"issuer": issuer.url, "claims": {"groups": "dev"}})
             equal(ok(holder(node, issuer.token()), "GET", "/auth")["user"], "devs")
         issuer.shutdown()
+
+
+def test_the_download_checks_names_and_shows_its_token_to_no_other_host():
+    pki = Pki()
+    with Issuer(pki) as issuer, Issuer(pki) as mirror, Issuer(pki, "127.0.0.77") as misnamed:
+        for one in issuer, mirror, misnamed:
+            threading.Thread(target=one.serve_forever, daemon=True).start()
+        cluster, issuer.keys_url = Cluster(1), mirror.keys_url
+        (cluster.dir / "token").write_text("secret\n")
+        fields = {"0." + name: value for name, value in (issuer.settings | {"token_file": str(cluster.dir / "token")}).items()}
+        cluster[0].settings.update({"auth.issuers." + name: value for name, value in (fields | {"1": misnamed.settings}).items()})
+        with cluster:
+            wait_for("the keys", lambda: "has the current keys of the issuer " + issuer.url in cluster[0].log())
+            wait_for("the refusal", lambda: "cannot refresh the keys of the issuer " + misnamed.url in cluster[0].log())
+        equal([one.logins for one in (issuer, mirror, misnamed)], [{"Bearer secret"}, {None}, set()])
+        for one in issuer, mirror, misnamed:
+            one.shutdown()
+
+
+def test_a_node_stops_while_its_issuer_trickles():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        settings = {"auth.issuers": [{"url": f"http://127.0.0.1:{listener.getsockname()[1]}", "audience": AUDIENCE}]}
+        with Cluster(1, settings=settings) as cluster, listener.accept()[0] as connection:
+            cluster[0].process.terminate()
+            with contextlib.suppress(OSError):
+                while cluster[0].process.poll() is None:
+                    connection.send(b" ")
+                    time.sleep(0.1)
+            equal(cluster[0].process.wait(), 0)

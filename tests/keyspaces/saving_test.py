@@ -10,7 +10,7 @@ from typing import Any
 from backup.agent import CLIENT, Agent, catalogs, new_key
 from harness import TIMEOUT, Cluster, Node, equal, fails, wait_for
 from harness.api import ok, request, turn_auth_on
-from harness.keyspaces import create, encrypted_node, with_listeners
+from harness.keyspaces import create, encrypted_node, secure_alone, with_listeners
 from harness.programs import client, run_client
 
 
@@ -58,13 +58,12 @@ def test_an_unreadable_keyspace_is_named_and_the_others_are_saved() -> None:
     with Cluster(1, settings={"auth.hash_cost": 1}) as cluster:
         node, file, password = cluster[0], cluster.dir / "snapshot", cluster.dir / "password"
         add_keyspaces(node, "a", "z")
-        turn_auth_on(cluster)
         create(node, "private")
+        secure_alone(node, "private", "secret")
+        turn_auth_on(cluster)
         password.touch(0o600)
         password.write_text("secret")
-        save = ["--user=root", "--password-file", password, "snapshot", "save", file, "--force", "--token-dir", cluster.dir]
-        for name in "a", "z":
-            (cluster.dir / f"{name}.token").touch(0o600)
+        save = ["--user=root", "--password-file", password, "snapshot", "save", file, "--force"]
         client(node, *save)
         whole, partial = file.read_bytes(), cluster.dir / "snapshot.partial"
         ok(node, "PUT", "/keyspaces/private/auth/users/root", {"password": "another"})

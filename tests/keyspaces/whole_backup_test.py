@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from backup.agent import CLIENT, Agent, new_key
 from harness import Cluster, basic, equal, free_port, wait_for
 from harness.api import ok, refusal, turn_auth_on
-from harness.keyspaces import add_host, create, encrypted_node
+from harness.keyspaces import add_host, create, encrypted_node, secure_alone
 from harness.programs import client, refused_start, run_client
 
 ALL = "--all-keyspaces"
@@ -167,6 +167,21 @@ def test_a_team_neither_sees_nor_stalls_the_agent():
             assert ok(node, "GET", "/keyspaces/events/kv")["revision"] > revision and "cannot" not in agent.log()
 
 
+def test_the_backup_of_an_idle_keyspace_stays_current():
+    with Cluster(1) as cluster:
+        node, folder = cluster[0], cluster.dir / "backup"
+        create(node, "idle")
+        ok(node, "PUT", "/keyspaces/idle/kv/k", "v")
+        for _ in range(2):
+            with Agent(cluster, folder, ALL) as agent:
+                agent.wait_log("stored a base", 2)
+                now = datetime.now(UTC)
+                export = "backup", "export", "--from", folder, "--keyspace=idle", "--until", now.isoformat()
+                agent.wait_until("that moment", lambda export=export: '"k"' in run_client(node, *export, code=None).stdout)
+                wait_for("its time", lambda now=now: listed(node)["idle"]["backup_time_ms"] > now.timestamp() * 1000)
+            assert "gap" not in agent.log() and "not arrived" not in agent.log(), agent.log()
+
+
 def test_an_encrypted_backup_gets_no_plaintext():
     with Cluster(1) as cluster:
         folder = cluster.dir / "backup"
@@ -232,12 +247,12 @@ def test_each_keyspace_must_grant_access():
     with Cluster(1, settings={"auth.hash_cost": 1}) as cluster:
         node, file, folder = cluster[0], cluster.dir / "snapshot", cluster.dir / "backup"
         create(node, "open")
-        turn_auth_on(cluster)
         create(node, "private")
+        secure_alone(node, "private", "secret")
+        turn_auth_on(cluster)
         login = ["--user=root", "--password-file", secret_file(cluster.dir / "root", "secret")]
         token = client(node, *login, "--keyspace=private", "key", "create", "root")
         ok(node, "PUT", "/keyspaces/private/auth/users/root", {"password": "another", "keep_keys": True})
-        secret_file(cluster.dir / "open.token", "\n")
         flags, address = [ALL, *login, "--token-dir", cluster.dir], f"127.0.0.1:{free_port()}"
         assert "keyspace 'private'" in client(node, "snapshot", "save", file, *flags, code=6)
         file.unlink()

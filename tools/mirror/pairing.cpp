@@ -91,13 +91,6 @@ bool is_left_over(const kv::MirrorSide& from, const kv::MirrorSide& to) {
          fork.first.empty() && kv::distance_of(fork.second) <= kv::Timeline::Cause::kFailover;
 }
 
-// Returns true for a keyspace other than `default` that admits the cluster users.
-bool has_cluster_root(Side& side) {
-  if (side.status().is_etcd) return false;
-  const auto auth = side.cluster().client().auth_json("GET", "");
-  return auth && nlohmann::json::parse(*auth).value("unified", false);
-}
-
 }  // namespace
 
 client::Result<Pairing> pair_sides(Side& from, Side& to, const RunOptions& options) {

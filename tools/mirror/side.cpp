@@ -2,8 +2,11 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <nlohmann/json.hpp>
 
 #include "common/plaintext.hpp"
 #include "lib/cluster_pin.hpp"
@@ -176,6 +179,13 @@ Error open_standby_refusal() {
       "the source has auth on, but anyone could read this copy, which has its own users: turn auth "
       "on there, or pass --allow-open-standby",
       "open_standby");
+}
+
+bool has_cluster_root(Side& side) {
+  if (side.status().is_etcd) return false;
+  const auto auth = side.cluster().client().auth_json("GET", "");
+  auto status = sdk::parse_json<nlohmann::json>(auth ? *auth : "");
+  return status.is_object() && status["unified"] == true;
 }
 
 Failure check_permission(Side& side) {

@@ -76,6 +76,8 @@ Failure check_encryption(Side& source, Side& standby);
 // The error for a standby that keeps its own access rules and has auth off, unlike its source.
 Error open_standby_refusal();
 
+// Returns true for a keyspace other than `default` that admits the cluster users.
+bool has_cluster_root(Side& side);
 // Fails unless the caller may send steps.
 Failure check_permission(Side& side);
 // Fails with "no_space" if the standby would refuse puts that its source accepts.

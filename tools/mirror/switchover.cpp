@@ -41,11 +41,31 @@ Failure check_switch(const Side& from, const Side& to) {
   return std::nullopt;
 }
 
+client::Result<Side> open_default(const Side& side) {
+  SideOptions options = side.options();
+  options.client.keyspace = "default";
+  options.client.cluster.clear();
+  return Side::open(options);
+}
+
+// The revocations of cluster users travel with `default`, whose mirror may be behind.
+Failure catch_up_users(Side& from, Side& to) {
+  if (!has_cluster_root(from) || !has_cluster_root(to)) return std::nullopt;
+  client::Result<Side> source = open_default(from);
+  client::Result<Side> target = source ? open_default(to) : source.error();
+  Failure failed = !target ? target.error() : Failure();
+  if (!failed && target->follows(*source) && !target->status().peer.own_rules)
+    failed = catch_up(source->source(), *target);
+  if (failed) failed->message = "cannot copy the cluster users in 'default': " + failed->message;
+  return failed;
+}
+
 Failure switch_kvstore(Side& from, Side& to, const Log& log) {
   if (from.status().is_primary()) {
     Failure failed = check_permission(to);
     if (const auto step = kv::update_step(from.status(), to.status()); step && !failed)
       failed = to.take(*step);
+    if (!failed) failed = catch_up_users(from, to);
     for (int round = 0; round < kCatchUpRounds && !failed; round++)
       failed = catch_up(from.source(), to);
     if (!failed) failed = check_can_write(from, to);

@@ -141,7 +141,7 @@ AccessRules AccessRules::with_changes(const AccessRules& before, const AccessRul
   AccessRules changed = *this;
   if (after.settings.mode != before.settings.mode) {
     changed.settings.mode = after.settings.mode;
-    changed.settings.is_unified = after.settings.is_unified;
+    changed.settings.scope = after.settings.scope;
   }
   const auto update = [&](auto AccessRules::*kind) {
     for (const auto& [key, record] : before.*kind) {
@@ -172,7 +172,7 @@ std::vector<kv::SystemEvent> revocations(const AccessRules& then, const AccessRu
   append_differences(then.grants, wanted.grants, &changes);
   append_differences(then.users, wanted.users, &changes);
   // The later root may have no password here, because it logs in as a cluster user.
-  const bool is_unified = (later.settings.mode == mode ? later : then).settings.is_unified;
+  const auth::Scope scope = (later.settings.mode == mode ? later : then).settings.scope;
   if (changes.empty() && mode == then.settings.mode) return {};
 
   std::vector<kv::SystemEvent> events(1);
@@ -193,7 +193,7 @@ std::vector<kv::SystemEvent> revocations(const AccessRules& then, const AccessRu
     settings.revision++;
     if (&event == &events.back()) {
       settings.mode = mode;
-      settings.is_unified = is_unified;
+      settings.scope = scope;
     }
     event.add(auth::kSettingsKey, auth::encode(settings).second);
   }

@@ -39,7 +39,7 @@ std::string exposure_of(const Keyspace& keyspace, const ReplicaProgress& progres
                         const AppliedReport& home) {
   // Any other keyspace is about to be closed.
   const bool stays_open = home.rules != nullptr && home.rules->mode() == kv::auth::Mode::kOn &&
-                          !home.rules->is_unified() && !progress.is_unified &&
+                          !home.rules->covers_keyspaces() && !progress.is_unified &&
                           progress.directory_version != 0 && progress.auth != "on";
   if (!stays_open) return "";
   return fmt::format(

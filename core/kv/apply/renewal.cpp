@@ -36,7 +36,6 @@ Status renew_state(Store* store, const Renewal& renewal, const AppliedMark& mark
   }
   // A host-only node or a keyspace may have later rules of the old cluster, and would keep them.
   if (rules->revision != 0 || renewal.catalog.version != 0) {
-    rules->next_number += auth::kUsersMax;  // the grants of a lost user must not pass to a new one
     rules->revision += kRevisionGap;
     add(kPut, auth::kSettingsKey, auth::encode(*rules).second);
   }

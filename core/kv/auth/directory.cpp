@@ -26,6 +26,7 @@ class Differences {
   // These return the record for the directory, which has no secret, or nothing if it is left out.
   std::optional<User> listed(const User& user) const {
     User out{user.name, cluster_id_of(home_, user.number), user.generation, {}, {}};
+    out.key_epoch = user.key_epoch;
     for (const uint64_t number : user.roles) {
       const Role* role = home_.role(number);
       if (role != nullptr && role->applies_everywhere())
@@ -40,7 +41,10 @@ class Differences {
     return out;
   }
   std::optional<ServiceKey> listed(const ServiceKey& key) const {
-    return ServiceKey{key.id, cluster_id_of(home_, key.user), {}, 0, {}};
+    const uint64_t maker = key.maker.value_or(key.user);
+    return ServiceKey{key.id, cluster_id_of(home_, key.user),
+                      {},     0,
+                      {},     maker != 0 ? cluster_id_of(home_, maker) : 0};
   }
 
   template <typename Map>
@@ -70,10 +74,28 @@ class Differences {
   size_t bytes_ = 0;
 };
 
+// Returns the change that deletes the keyspace's keys whose maker is about to leave the directory,
+// or to get a new password.  Returns nothing if there are none.
+std::optional<Change> revoking_change(const Rules& own, const Rules& home) {
+  Change change{own.revision(), {}, {}};
+  for (const auto& [id, key] : own.service_keys()) {
+    const User* old = is_cluster_id(key->maker.value_or(0)) ? own.user(*key->maker) : nullptr;
+    const User* now = old != nullptr ? home.user(number_in_default(old->number)) : nullptr;
+    if (old != nullptr && (now == nullptr || now->key_epoch > old->key_epoch))
+      change.deletes.push_back(encode(*key).first);
+  }
+  if (change.deletes.empty()) return std::nullopt;
+  Settings settings = own.settings();
+  settings.revision++;
+  change.puts.push_back(encode(settings));
+  return change;
+}
+
 // The mode falls only when that of the cluster does, so a keyspace that arrives closed stays so.
 // A standby has the data of its source, whose mode may be the reason for its own.
 Mode next_mode(const Rules& own, const Rules& home, const Standing& standing) {
-  const bool falls = own.is_unified() && own.directory_state().mode > home.mode();
+  const Mode before = own.directory_state().mode;
+  const bool falls = own.is_unified() && before > home.mode() && before >= own.mode();
   return falls && standing.is_primary ? home.mode() : std::max(own.mode(), home.mode());
 }
 
@@ -90,13 +112,13 @@ uint64_t cluster_id_of(const Rules& home, uint64_t number) {
 
 bool follows_cluster(const Rules& own, const Rules& home) {
   return own.is_unified() ||
-         (own.mode() != Mode::kOn && (home.mode() != Mode::kOn || home.is_unified()));
+         (own.mode() != Mode::kOn && (home.mode() != Mode::kOn || home.covers_keyspaces()));
 }
 
 std::optional<Change> unifying_change(const Rules& own, Mode mode, const Standing& standing) {
   Settings settings = own.settings();
   settings.mode = mode;
-  settings.is_unified = true;
+  settings.scope = Scope::kUnified;
   Change change{own.revision(), {}, {}};
   const auto take_number = [&] {
     if (!standing.is_primary)
@@ -132,10 +154,12 @@ std::optional<DirectoryChange> next_directory_change(const Rules& own, const Rul
   // A separate keyspace records only the version, so that it never takes older users later.
   const bool follows = standing.is_born_unified || follows_cluster(own, home);
   DirectoryChange change{.base_stamp = own.stamp(), .state = old};
+  // This is a step of its own, which comes first.  A standby gets it from its source.
+  if (follows && standing.is_primary) change.rules = revoking_change(own, home);
   Differences differences(home, &change);
   const RecordSet none;
-  differences.collect(own.directory(), follows ? home.records() : none);
-  if (differences.has_all()) {
+  if (!change.rules) differences.collect(own.directory(), follows ? home.records() : none);
+  if (!change.rules && differences.has_all()) {
     change.state = {old.changes, home.revision(), home.mode(),
                     follows ? cluster_id_of(home, 0) : 0};
     if (follows) change.rules = unifying_change(own, next_mode(own, home, standing), standing);

@@ -48,14 +48,16 @@ Permission decode_permission(Decoder* d) {
 }
 
 Record encode_user(Bytes prefix, const User& user) {
-  Record record = begin_record(prefix, user.name, !user.issuer.empty());
+  const bool is_long = !user.issuer.empty() || user.key_epoch != 0;
+  Record record = begin_record(prefix, user.name, is_long);
   Encoder e(&record.second);
   e.varint(user.number);
   e.u32(user.generation);
   e.bytes(user.password_hash);
   e.varint(user.roles.size());
   for (const uint64_t role : user.roles) e.varint(role);
-  if (user.issuer.empty()) return record;
+  if (!is_long) return record;
+  e.varint(user.key_epoch);
   e.bytes(user.issuer);
   e.varint(user.claims.size());
   for (const auto& [name, value] : user.claims) {
@@ -75,13 +77,15 @@ Result<User> decode_user_below(Bytes prefix, Bytes key, Bytes value) {
   user.roles.resize(d.count());
   for (uint64_t& role : user.roles) role = d.varint();
   if (is_long_record(value)) {
+    user.key_epoch = d.varint();
     user.issuer = d.bytes();
     for (uint64_t n = d.count(); n != 0 && d.ok(); n--) {
       const Bytes name = d.bytes();
       user.claims.emplace_back(name, d.bytes());
     }
     // Without a claim, every token of the issuer would match.
-    if (user.issuer.empty() || user.claims.empty()) d.fail();
+    if (user.issuer.empty() != user.claims.empty()) d.fail();
+    if (user.issuer.empty() && user.key_epoch == 0) d.fail();
   }
   if (!d.done() || user.number == 0 || user.generation == 0 || user.roles.size() > kUserRolesMax)
     return corrupt("the record of a user is malformed");
@@ -91,13 +95,14 @@ Result<User> decode_user_below(Bytes prefix, Bytes key, Bytes value) {
 }  // namespace
 
 Record encode(const Settings& settings) {
-  Record record = begin_record(kSettingsKey, "", settings.is_unified);
+  Record record = begin_record(kSettingsKey, "", settings.scope != Scope::kSeparate);
   Encoder e(&record.second);
   e.u8(static_cast<uint8_t>(settings.mode));
   e.varint(settings.revision);
   e.varint(settings.next_number);
   e.raw(settings.secret.empty() ? std::string(kSecretBytes, '\0') : settings.secret);
   e.bytes(settings.session_secret);
+  if (settings.scope != Scope::kSeparate) e.u8(static_cast<uint8_t>(settings.scope));
   return record;
 }
 
@@ -158,7 +163,10 @@ Result<Settings> decode_settings(Bytes value) {
   settings.next_number = d.varint();
   settings.secret = d.raw(kSecretBytes);
   settings.session_secret = d.bytes();
-  settings.is_unified = is_long_record(value);
+  if (is_long_record(value)) {
+    settings.scope = static_cast<Scope>(d.u8());
+    if (settings.scope != Scope::kUnified && settings.scope != Scope::kCluster) d.fail();
+  }
   if (!settings.session_secret.empty() && settings.session_secret.size() != kSecretBytes) d.fail();
   if (!d.done() || mode > static_cast<uint8_t>(Mode::kOn) || settings.next_number == 0)
     return corrupt("the record of the auth settings is malformed");

@@ -55,6 +55,13 @@ inline constexpr uint8_t kRead = 1, kWrite = 2, kGrant = 4;
 // Bits of Role::capabilities.
 inline constexpr uint8_t kCanMaintain = 1, kCanMembers = 2, kCanBackup = 4;
 
+// A restore or a mirror can put a store in the other place, where its value means kSeparate.
+enum class Scope : uint8_t {
+  kSeparate = 0,
+  kUnified = 1,  // outside `default`: it admits the cluster users, and follows their mode
+  kCluster = 2,  // in `default`: the mode applies to every keyspace
+};
+
 struct Settings {
   Mode mode = Mode::kOff;
   uint64_t revision = 0;     // of the rules: increases by 1 with each change
@@ -63,9 +70,7 @@ struct Settings {
   std::string secret;  // marks service keys, and is not enough to forge one
   // Signs session tokens.  A backup does not contain it, and a restore draws a new one.
   std::string session_secret = {};
-  // In `default`: the mode applies to every keyspace.  In another keyspace: it admits the cluster
-  // users, and follows the mode of `default`.  Needs kIdentityLevel.
-  bool is_unified = false;
+  Scope scope = Scope::kSeparate;  // the others need kIdentityLevel
   bool operator==(const Settings&) const = default;
 };
 
@@ -81,6 +86,8 @@ struct User {
   // Tokens of this issuer that have all of these claims act as the user.  Neither ever changes.
   std::string issuer = {};
   std::vector<Claim> claims = {};
+  // In `default`: increases to end the keys that its password has made in the other keyspaces.
+  uint64_t key_epoch = 0;
 
   // Generation 0 means a credential that is not a session.
   void end_sessions() { generation = generation == UINT32_MAX ? 1 : generation + 1; }

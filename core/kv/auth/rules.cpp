@@ -282,6 +282,12 @@ bool Rules::is_root(const User& user) const {
   });
 }
 
+bool Rules::is_cluster_root(const User& user) const {
+  return admits_cluster_users() && root_roles_[1] != 0
+             ? std::ranges::count(user.roles, root_roles_[1]) != 0
+             : is_root(user);
+}
+
 bool Rules::is_writer(const User& user) const {
   return is_root(user) || std::ranges::any_of(user.roles, [this](uint64_t number) {
            const MergedRole* found = role(number);

@@ -42,7 +42,8 @@ class Rules {
 
   const Settings& settings() const { return settings_; }
   Mode mode() const { return settings_.mode; }
-  bool is_unified() const { return settings_.is_unified; }
+  bool is_unified() const { return settings_.scope == Scope::kUnified; }
+  bool covers_keyspaces() const { return settings_.scope == Scope::kCluster; }
   uint64_t revision() const { return settings_.revision; }
   // Increases with each change of the rules or the directory.  Equal stamps give equal verdicts.
   uint64_t stamp() const { return revision() + directory_state_.changes; }
@@ -81,6 +82,8 @@ class Rules {
   Result<UserPtr> authenticate(const Caller& caller) const;
 
   bool is_root(const User& user) const;
+  // Where there are cluster users, the keyspace's own role is not enough.
+  bool is_cluster_root(const User& user) const;
   // Returns true if the user may write at least one key.
   bool is_writer(const User& user) const;
   // These return DENIED with a message that names the user and the missing permission.

@@ -54,7 +54,7 @@ Result<auth::Change> copy_of_rules(const auth::Rules& own, const SystemEvent& ev
     settings->next_number = std::max(settings->next_number, own.settings().next_number);
   // Only a source that closes an open standby decides whether the cluster users get in.
   if (own.mode() == auth::Mode::kOn || settings->mode != auth::Mode::kOn)
-    settings->is_unified = own.is_unified();
+    settings->scope = own.settings().scope;
   if (own.mode() == auth::Mode::kOn) {
     settings->mode = auth::Mode::kOn;
     if (Status s = keep_root(own, &*settings, &after); !s.ok()) return s;

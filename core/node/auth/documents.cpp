@@ -221,6 +221,8 @@ Document key_document(const kv::auth::Rules& rules, const kv::auth::ServiceKey& 
   Document out = {
       {"id", key.id}, {"user", user != nullptr ? user->name : ""}, {"label", key.label}};
   if (key.expires_ms != 0) out["expires_ms"] = key.expires_ms;
+  const kv::auth::User* maker = rules.user(key.maker.value_or(0));
+  if (maker != nullptr && kv::auth::is_cluster_id(maker->number)) out["made_by"] = maker->name;
   return out;
 }
 

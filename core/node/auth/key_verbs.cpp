@@ -10,9 +10,10 @@ constexpr uint64_t kKeyTtlMsMax = uint64_t{100} * 365 * 24 * 3'600'000;
 std::optional<uint64_t> maker_of_new_key(const VerbCall& call) {
   if (call.inputs.feature_level < kv::kRevocationLevel) return std::nullopt;
   const kv::auth::Caller& credential = call.inputs.credential;
-  // A new password in `default` could not revoke the key, or list it.
-  if (!kv::auth::is_local_id(credential.user)) return 0;
-  if (const ServiceKey* key = call.rules.service_key(credential.service_key)) return maker_of(*key);
+  const auto& keys = kv::auth::is_local_id(credential.user) ? call.rules.service_keys()
+                                                            : call.rules.directory().service_keys;
+  if (const ServiceKey* key = kv::auth::find_pointer(keys, credential.service_key))
+    return maker_of(*key);
   return credential.generation != 0 ? credential.user : 0;
 }
 

@@ -65,6 +65,17 @@ Status check_issuer(const VerbCall& call, const User* old, const std::string& is
           Reason::kUserExists};
 }
 
+// The numbers of cluster users follow the clock.  A keyspace may have the grants and the leases of
+// users whom a restore, a recovery or a failover of `default` has lost.
+uint64_t take_user_number(VerbCall* call) {
+  constexpr uint64_t kEpochMs = 1'767'225'600'000;  // the start of 2026
+  const VerbInputs& inputs = call->inputs;
+  uint64_t& next = call->settings.next_number;
+  if (!inputs.is_keyspace && inputs.feature_level >= kv::kIdentityLevel && inputs.now_ms > kEpochMs)
+    next = std::max(next, (inputs.now_ms - kEpochMs) % (kv::auth::kNumberEnd / 2));
+  return next++;
+}
+
 // Returns true if the key ends with the user's password, because a thief of that may have made it.
 bool ends_with_password(const ServiceKey& key, const User& user) {
   return !user.password_hash.empty() && maker_of(key) == user.number;
@@ -107,12 +118,14 @@ Result<Document> user_put(VerbCall* call) {
   if (Status s = check_visible("'name'", name); old == nullptr && !s.ok()) return s;
   if (Status s = issuer.empty() ? Status() : check_issuer(*call, old, issuer, claims); !s.ok())
     return s;
-  User user =
-      old != nullptr ? *old : User{name, call->settings.next_number++, 1, {}, {}, issuer, claims};
+  User user = old != nullptr ? *old : User{name, take_user_number(call), 1, {}, {}, issuer, claims};
   if (old == nullptr) call->coverage.reach = Reach::kGrants;
   call->coverage.sets_root_password = hash && old != nullptr && name == kRootName;
   if (hash) user.password_hash = *hash;
   if (hash && old != nullptr) user.end_sessions();
+  if (hash && old != nullptr && !old->password_hash.empty() && !keeps_keys &&
+      !call->inputs.is_keyspace && call->inputs.feature_level >= kv::kIdentityLevel)
+    user.key_epoch++;
   if (roles) user.roles.clear();
   for (const std::string& role_name : roles.value_or(std::vector<std::string>())) {
     const Role* role = call->rules.role(role_name);

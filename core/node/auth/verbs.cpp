@@ -11,6 +11,7 @@ namespace kvstore::node::auth {
 namespace {
 
 using kv::auth::Mode;
+using kv::auth::Scope;
 
 Result<Document> auth_status(VerbCall* call) {
   if (Status s = call->arguments.finish(); !s.ok()) return s;
@@ -38,19 +39,23 @@ Status check_permission(const Rules& rules, const User& user, const Permission& 
   return Status();
 }
 
+Scope scope_of_default(Mode mode, const VerbInputs& inputs) {
+  return mode == Mode::kOn && inputs.feature_level >= kv::kIdentityLevel ? Scope::kCluster
+                                                                         : Scope::kSeparate;
+}
+
 Status set_mode(Mode mode, VerbCall* call) {
   const Mode old = std::exchange(call->settings.mode, mode);
   const Mode of_cluster = call->rules.directory_state().mode;
   if (!call->inputs.is_keyspace) {
     call->coverage.turns_on = mode == Mode::kOn;
-    call->settings.is_unified =
-        mode == Mode::kOn && call->inputs.feature_level >= kv::kIdentityLevel;
+    call->settings.scope = scope_of_default(mode, call->inputs);
   } else if (mode < old && mode < of_cluster) {
     return {Code::kConflict, std::string("the state of auth in the whole cluster is '") +
                                  mode_name(of_cluster) + "', and no keyspace can be less strict"};
   } else if (mode == Mode::kOn && of_cluster != Mode::kOn) {
     // Otherwise anyone could turn the open cluster's auth on, and so become root here.
-    call->settings.is_unified = false;
+    call->settings.scope = Scope::kSeparate;
   }
   return Status();
 }
@@ -195,7 +200,12 @@ const RulesVerb* find_rules_verb(Bytes name) {
 
 Status check_verb(const Rules& rules, const User& user, Bytes verb, const std::string& json,
                   bool by_service_key) {
-  if (Status s = rules.check(user, verb_named(verb).need, verb); !s.ok()) return s;
+  const Verb& row = verb_named(verb);
+  if (Status s = rules.check(user, row.need, verb); !s.ok()) return s;
+  if (row.server == Verb::Server::kMirror && row.need == kv::auth::Need::kRoot &&
+      !rules.is_cluster_root(user))
+    return {Code::kDenied,
+            "the steps of a mirror need a cluster user with the role 'root' of 'default'"};
   const RulesVerb* found = find_rules_verb(verb);
   if (found == nullptr || rules.is_root(user)) return Status();
   // A stolen service key must not yield a credential that outlives it.  Root's key can create users
@@ -267,7 +277,7 @@ kv::auth::Change first_administrator(const Rules& rules, const VerbInputs& input
   call.put(role);
   call.put(user);
   call.settings.mode = mode;
-  if (!inputs.is_keyspace) call.settings.is_unified = inputs.feature_level >= kv::kIdentityLevel;
+  if (!inputs.is_keyspace) call.settings.scope = scope_of_default(mode, inputs);
   return call.take_change();
 }
 

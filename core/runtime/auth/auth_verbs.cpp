@@ -92,6 +92,11 @@ auth::VerbInputs verb_inputs(const Gate& gate, const kv::auth::Rules& rules) {
   const kv::MirrorStatePtr role = gate.parts().machine->role();
   inputs.is_primary = !role || role->is_primary();
   inputs.inherited_hash = gate.options().inherited_hash;
+  // A restored keyspace has no such hash.  With its salt, an equal one can only be a copy.
+  if (const Home* home = inputs.inherited_hash.empty() ? gate.home() : nullptr) {
+    if (const kv::auth::User* root = home->rules->user(kv::auth::kRootName))
+      inputs.inherited_hash = root->password_hash;
+  }
   return inputs;
 }
 

@@ -289,11 +289,14 @@ Identified Authenticator::identify_token(const Realms& realms, Bytes token,
                                          uint64_t* expires_ms) const {
   if (std::ranges::count(token, '.') == 2) return identify_subject(realms, token);
   const std::string cluster_id = parts_.cluster_id();
-  if (auto own = identify_issued(realms.own, cluster_id, token, expires_ms)) return *own;
+  // A copy of `default` has its secret, but not its later keys.
+  const std::optional<Identified> own = identify_issued(realms.own, cluster_id, token, expires_ms);
+  if (own && own->status.ok()) return *own;
   if (const Home* home = realms.home) {
     if (auto listed = identify_issued(*home->rules, home->cluster_id, token, expires_ms))
       return realms.admit(*listed);
   }
+  if (own) return *own;
   // A wrong tag is final, unless there are secrets that this node may not have yet.
   const bool may_lack_secret =
       realms.is_keyspace() || cluster_id.empty() || realms.own.settings().session_secret.empty();

@@ -204,6 +204,14 @@ bool is_omitted(const RestoreFile& file, const wire::SnapshotPair& pair) {
   return file.drops_users && pair.key.starts_with(kv::auth::kPrefix);
 }
 
+std::string with_first_password(const RestoreFile& file, const wire::SnapshotPair& pair) {
+  Result<kv::auth::User> user = kv::auth::decode_user(pair.key, pair.value);
+  if (!user || user->name != kv::auth::kRootName || !user->password_hash.empty())
+    return std::string(pair.value);
+  user->password_hash = file.root_password_hash;
+  return kv::auth::encode(*user).second;
+}
+
 // Writes the pairs to the plugin. Draws a new session secret. Raises the revision, unless changes
 // must be replayed first.
 Status put_renewed(plugin::Restore* restore, const RestoreFile& file,
@@ -213,6 +221,8 @@ Status put_renewed(plugin::Restore* restore, const RestoreFile& file,
   std::erase_if(changed, [&](const wire::SnapshotPair& pair) { return is_omitted(file, pair); });
   std::list<std::string> values;
   for (wire::SnapshotPair& pair : changed) {
+    if (pair.table == kv::kTableSystem && pair.key.starts_with(kv::auth::kUserPrefix))
+      pair.value = values.emplace_back(with_first_password(file, pair));
     const bool is_machine = pair.key == kv::kMachineKey;
     if (pair.table != kv::kTableSystem || (!is_machine && pair.key != kv::auth::kSettingsKey))
       continue;

@@ -70,6 +70,8 @@ struct RestoreFile {
   };
   std::optional<Changes> changes;
   bool drops_users = false;  // omit the access rules; for `backup verify --restore`
+  // For a root without a password, such as that of a keyspace whose root was a cluster user.
+  std::string root_password_hash;
   std::optional<raft::Configuration> voters;  // from save_restore_voters()
   RestoreCheck may_continue = always_continue;
   SnapshotSource source;               // if set, `path` is only a name

@@ -146,8 +146,9 @@ class Scene:
 
 
 def foreign_clients(node, base):
-    """Returns clients with a token and with a service key of root in the keyspace below `base`."""
-    login = {"user": "root", "password": ROOT_PASSWORD}
+    """Returns clients with a token and with a service key of the local root in the keyspace below `base`."""
+    login = {"user": "root", "password": "not " + ROOT_PASSWORD}
+    succeed(node, "PUT", base + "/auth/users/root", {"password": login["password"]})
     token = succeed(node.using(authorization=None), "POST", base + "/auth/login", login)["token"]
     session = node.using(authorization="Bearer " + token)
     key = succeed(session, "POST", base + "/auth/keys", {})["key"]
@@ -273,11 +274,12 @@ def test_http():
 
 
 def test_http_in_a_keyspace():
-    """Each keyspace numbers its users from 1, so root has the same number in all three."""
+    """Each keyspace numbers its users from 1, so its root has the same number in both."""
     with scene() as s:
         base = "/keyspaces/" + s.keyspace()
         own = foreign_clients(s.root, base)[0]
-        clients = [s.root.using(authorization=None), *foreign_clients(s.root, ""), *s.foreign]
+        clients = [(client, UNAUTHENTICATED) for client in (s.root.using(authorization=None), *s.foreign)]
+        clients.append((s.user(EVERYTHING), DENIED))  # its role applies only to `default`
         before = succeed(own, "GET", base + "/auth"), succeed(own, "GET", base + "/kv")
         for name, row in (table.PROBES | table.API).items():
             if row.needs is table.ANYONE or name == "GET /stats":  # only `default` has the latter
@@ -285,9 +287,9 @@ def test_http_in_a_keyspace():
             method, route = name.split()
             request = row.request(s)
             request["path"] = base + (request.get("path") or route)
-            for client in clients:
+            for client, expected in clients:
                 result, response = http_sender(f"{method} /api/v1")(client, request)
-                assert result == UNAUTHENTICATED, (name, result, response)
+                assert result == expected, (name, result, response)
             s.restore()
         equal((succeed(own, "GET", base + "/auth"), succeed(own, "GET", base + "/kv")), before)
 

@@ -139,7 +139,8 @@ class Agent {
   client::Result<client::PutResult> write_status(const std::string& cluster, uint64_t mod_revision);
   // Returns the status key, or nothing if `default` has it and does not respond.
   std::optional<std::vector<client::Item>> read_status(const client::TxnResult& current);
-  void mark_time();
+  // `status_revision` is that of the status key in `default`.
+  void mark_time(uint64_t status_revision);
   client::Client& status_client() { return home_ ? *home_ : client_; }
   void release_key();
   Failure start_writers(const std::string& cluster);
@@ -224,13 +225,25 @@ std::optional<std::vector<client::Item>> Agent::read_status(const client::TxnRes
   return std::nullopt;  // the agent of `default` reports it
 }
 
-// Makes a revision that proves the time, and leaves no key.
-void Agent::mark_time() {
+// Makes a revision without changes.  It follows the write of the status, and gets its time.
+void Agent::mark_time(uint64_t status_revision) {
+  uint64_t time_ms = 0;
+  const auto read = home_->history(client::KeyRange::of_key(key_),
+                                   {.limit = 1, .revision = status_revision, .keys_only = true},
+                                   [&](const client::Change& change) {
+                                     time_ms = change.time_ms;
+                                     return false;
+                                   });
+  if (!read) return monitor_.log_failure("read the history of " + key_, read.error());
   client::Txn txn;
-  txn.then_ops = {client::Operation::put(key_, ""), client::Operation::del(key_)};
+  txn.then_ops = {client::Operation::get(key_), client::Operation::put(key_, ""),
+                  client::Operation::del(key_)};
   const auto marked = client_.txn(txn);
   if (!marked) return monitor_.log_failure("write " + key_, marked.error());
   status_revision_ = marked->revision;
+  // An existing key has been deleted, which is a change with a time of its own.
+  if (writers_ && marked->results.front().items.empty())
+    writers_->recorder.add_mark({marked->revision, marked->revision, time_ms});
 }
 
 Failure Agent::tick_on_primary(const client::TxnResult& current) {
@@ -265,11 +278,11 @@ Failure Agent::tick_on_primary(const client::TxnResult& current) {
         write_status(current.info.cluster, items.empty() ? 0 : items.front().mod_revision);
     if (!written && written.error().kind == client::ErrorKind::kConditionFailed)
       return std::nullopt;
+    if (written && home_) mark_time(written->revision);
     if (written && !home_) status_revision_ = written->revision;
     // A cluster that refuses writes, for example with a full disk, still gets its backups.
     if (!written && !home_) monitor_.log_failure("write " + key_, written.error());
   }
-  if (home_) mark_time();
   if (Failure fatal = monitor_.fatal_error()) return fatal;
   if (writers_) {
     writers_->recorder.check_progress(current.revision);

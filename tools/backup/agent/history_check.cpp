@@ -8,9 +8,10 @@ namespace {
 // The longest expected time between the leader's acceptance of a write and its effect.
 constexpr uint64_t kWriteDelayMsMax = 5'000;
 constexpr uint64_t kFutureTime = UINT64_MAX;
+constexpr uint64_t kNoChanges = UINT64_MAX - 1;
 
 // Returns the latest time of the revisions first..last.  That is kFutureTime if the cluster has not
-// reached `last`, and 0 if its history lacks the times.
+// reached `last`, 0 if its history lacks the times, and kNoChanges if they are the agent's marks.
 client::Result<uint64_t> latest_time(const Session& session, size_t server, uint64_t first,
                                      uint64_t last) {
   auto client = session.connect(server);
@@ -43,7 +44,7 @@ client::Result<uint64_t> latest_time(const Session& session, size_t server, uint
     time_ms = std::max(time_ms, change.time_ms);
     return change.revision < last;
   });
-  if (end || is_complete) return has_times ? time_ms : 0;
+  if (end || is_complete) return !has_times ? 0 : time_ms != 0 ? time_ms : kNoChanges;
   if (end.error().code == "compacted") return uint64_t{0};
   return end.error();
 }
@@ -58,14 +59,14 @@ client::Result<History> compare_history(const Session& session, size_t server,
     time_ms = latest_time(session, server, file.first, file.last);
   if (!time_ms) return time_ms.error();
   if (*time_ms == 0) return History::kUnknown;
-  return *time_ms == file.time_ms ? History::kSame : History::kOther;
+  return *time_ms == file.time_ms || *time_ms == kNoChanges ? History::kSame : History::kOther;
 }
 
 client::Result<History> compare_history(const Session& session, size_t server,
                                         const BaseFile& base) {
   const auto own_ms = latest_time(session, server, base.revision, base.revision);
   if (!own_ms) return own_ms.error();
-  if (*own_ms == 0 || *own_ms > base.time_ms) return History::kUnknown;
+  if (*own_ms == 0 || (*own_ms > base.time_ms && *own_ms != kNoChanges)) return History::kUnknown;
   // The clock may have been reverted together with the disks.
   const auto next_ms = latest_time(session, server, base.revision + 1, base.revision + 1);
   if (!next_ms) return next_ms.error();

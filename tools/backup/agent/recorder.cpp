@@ -78,6 +78,23 @@ void Recorder::check_progress(uint64_t revision) {
   }
 }
 
+void Recorder::add_mark(const ChangeFile& mark) {
+  const Lock lock(mutex_);
+  mark_ = mark;
+  pass_mark();
+}
+
+void Recorder::pass_mark() {
+  if (!mark_ || is_in_revision_ || mark_->last > position_ + 1) return;
+  if (mark_->last >= std::max(position_, first_)) {
+    position_ = mark_->last;
+    mark_time_ms_ = mark_->time_ms;
+    last_seen_ = mark_;
+    changed_.notify_all();
+  }
+  mark_.reset();
+}
+
 bool Recorder::flush(uint64_t revision, Clock::time_point deadline) {
   Lock lock(mutex_);
   is_flushing_ = true;
@@ -116,13 +133,16 @@ void Recorder::run_watches() {
 }
 
 Recorder::Failure Recorder::check_history(size_t server, client::Client& reader) {
-  if (!last_seen_) return std::nullopt;
-  const client::Result<History> history = compare_history(session_, server, *last_seen_);
+  Lock lock(mutex_);
+  const std::optional<ChangeFile> last_seen = last_seen_;
+  lock.unlock();
+  if (!last_seen) return std::nullopt;
+  const client::Result<History> history = compare_history(session_, server, *last_seen);
   if (!history) return history.error();
   if (*history == History::kSame) return std::nullopt;
   if (*history == History::kUnknown) return skip_gap(reader, kCompacted);
   monitor_.set_fatal_error(
-      other_history(session_.destination->name(), session_.cluster, last_seen_->last));
+      other_history(session_.destination->name(), session_.cluster, last_seen->last));
   session_.stop();
   return kWatchEnded;
 }
@@ -136,6 +156,7 @@ Recorder::Failure Recorder::watch(client::Client& watcher, client::Client& reade
     const Lock lock(mutex_);
     if (watch_cancel_.is_cancelled() || is_in_revision_) return;
     position_ = std::max(position_, revision);
+    pass_mark();
     changed_.notify_all();
   };
   Lock lock(mutex_);
@@ -149,7 +170,6 @@ Recorder::Failure Recorder::watch(client::Client& watcher, client::Client& reade
   static_cast<void>(watcher.count(client::KeyRange::between("0", "0")));
   Failure failure;
   const auto end = watcher.watch(options, [&](const client::Change& change) {
-    if (change.time_ms != 0) last_seen_ = {change.revision, change.revision, change.time_ms};
     failure = record(reader, change);
     return !failure;
   });
@@ -163,6 +183,7 @@ Recorder::Failure Recorder::record(client::Client& reader, const client::Change&
   {
     const Lock lock(mutex_);
     is_recording_ = true;
+    if (change.time_ms != 0) last_seen_ = {change.revision, change.revision, change.time_ms};
   }
   const client::Item& item = change.item;
   const uint64_t time_ms = change.time_ms != 0 ? change.time_ms : tools::unix_time_ms();
@@ -211,9 +232,11 @@ Recorder::Failure Recorder::append(const Change& change, bool more) {
     if (!status.ok()) return client::Error{client::ErrorKind::kRefused, "io", status.message()};
   }
   time_ms_ = std::max(time_ms_, change.origin.time_ms);
+  mark_time_ms_ = 0;  // the history check expects the time of a change
   if (more) return std::nullopt;
   is_in_revision_ = false;
   position_ = change.revision;
+  pass_mark();
   if (must_close_) close_file();
   if (is_flushing_) changed_.notify_all();
   return std::nullopt;
@@ -241,8 +264,8 @@ Recorder::Failure Recorder::skip_gap(client::Client& reader, const std::string& 
                            missing - 1, revision));
   session_.require_base(revision);
   session_.record_delay.end();  // an idle cluster may not cause another file for a long time
-  last_seen_.reset();
   lock.lock();
+  last_seen_.reset();
   first_ = revision + 1;
   discard_file();
   return std::nullopt;
@@ -259,7 +282,7 @@ Status Recorder::open_file() {
 
 void Recorder::close_file() {
   if (Status s = open_file(); !s.ok()) return rewind(first_, s);
-  closed_ = ClosedFile{std::move(writer_), {first_, position_, time_ms_}};
+  closed_ = ClosedFile{std::move(writer_), {first_, position_, file_time_ms()}};
   closed_revision_ = position_;
   is_uploading_ = true;
   first_ = position_ + 1;
@@ -278,7 +301,7 @@ void Recorder::rewind(uint64_t first, const Status& why) {
 void Recorder::discard_file() {
   writer_.reset();
   position_ = first_ - 1;
-  time_ms_ = 0;
+  time_ms_ = mark_time_ms_ = 0;
   is_in_revision_ = must_close_ = false;
   changed_.notify_all();
 }
@@ -313,7 +336,8 @@ void Recorder::run_uploads() {
     const auto step = session_.options.all_keyspaces ? tick_of(session_.options) : interval;
     if (is_empty && !is_urgent && Clock::now() < last_file + kIdleIntervals * step) {
       // Only status keys have changed, so the stored files still have all data.
-      if (!is_in_revision_ && !session_.is_base_required()) monitor_.changes_time_ms = time_ms_;
+      if (!is_in_revision_ && !session_.is_base_required())
+        monitor_.changes_time_ms = file_time_ms();
       continue;
     }
     must_close_ = true;

@@ -27,6 +27,8 @@ class Recorder {
   // Call at each tick with the revision of the cluster.  A server that has lost its leader keeps a
   // watch open without delivering anything.  The watch then moves to the next server.
   void check_progress(uint64_t revision);
+  // Reports a revision without changes, which no watch delivers, and a time that precedes it.
+  void add_mark(const ChangeFile& mark);
   // Stores everything up to `revision`.  Returns false if that is not done at `deadline`.
   bool flush(uint64_t revision, Clock::time_point deadline);
   // Returns true if no change of a key up to `revision` remains to be stored.
@@ -53,6 +55,7 @@ class Recorder {
   void upload(const ClosedFile& closed);
 
   // These require the mutex.
+  void pass_mark();
   Status open_file();
   void close_file();
   void discard_file();
@@ -61,15 +64,15 @@ class Recorder {
   // Returns true if a file is needed for rules that no revision has followed, and sets its time.
   bool begin_rules_file();
   // Returns true if the open file can be closed.
-  bool has_revisions() const { return position_ >= first_ && time_ms_ != 0; }
+  bool has_revisions() const { return position_ >= first_ && file_time_ms() != 0; }
+  uint64_t file_time_ms() const { return std::max(time_ms_, mark_time_ms_); }
 
   Session& session_;
   Monitor& monitor_;
 
   // Watch thread only.
   LeaseTtls leases_;
-  uint64_t last_time_ms_ = 0;            // of the last change
-  std::optional<ChangeFile> last_seen_;  // the newest revision that a watch delivered, and its time
+  uint64_t last_time_ms_ = 0;  // of the last change
 
   // Upload thread only.
   RuleReader rule_reader_{session_};
@@ -80,6 +83,9 @@ class Recorder {
   uint64_t first_;                        // its first revision
   uint64_t position_;                     // it is complete up to this revision
   uint64_t time_ms_ = 0;                  // the latest time in it; 0: it has none
+  uint64_t mark_time_ms_ = 0;             // of a mark that no change has followed; 0: none
+  std::optional<ChangeFile> mark_;        // waits for the revisions before it
+  std::optional<ChangeFile> last_seen_;   // the newest change or mark, and its time
   bool is_in_revision_ = false;           // it has a part of the revision after position_
   bool is_urgent_ = false;                // it must be stored now, even without changes
   bool must_close_ = false;               // the watch thread closes it at the end of the revision

@@ -39,7 +39,8 @@ export function loginView(hasEdits) {
       login.hasToken && notice("info", t.sessionEnded, hasEdits && t.editsKept),
       segments(t.logInWith, methods, method, (value) => (method = value)),
       fields(),
-      errorNotice(task.error),
+      // Only the server knows what is wrong with the token of an issuer.
+      errorNotice(method === "token" && task.error ? { message: task.error.message } : task.error),
       button(t.logIn, null, { class: "primary", busy: task.busy }),
       h("p.muted", method === "password" ? t.tokenInTab : t.tokenInMemory)));
 }
