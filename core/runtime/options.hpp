@@ -16,9 +16,9 @@
 #include "kv/auth/records.hpp"
 #include "kv/store.hpp"
 #include "node/options.hpp"
-#include "runtime/auth/outside_token.hpp"
 #include "runtime/engine_limits.hpp"
 #include "runtime/load_options.hpp"
+#include "runtime/outside_token.hpp"
 #include "seal/cipher.hpp"
 #include "wire/backup_status.hpp"
 

@@ -7,7 +7,6 @@
 #include <mutex>
 #include <thread>
 
-#include <kvstore/sdk/file.hpp>
 #include <kvstore/sdk/text/ascii.hpp>
 #include <kvstore/sdk/text/host_port.hpp>
 #include <kvstore/sdk/text/json.hpp>
@@ -22,6 +21,7 @@
 #include <nlohmann/json.hpp>
 #include <openssl/ssl.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include "data_dir/durable_file.hpp"
 
@@ -75,10 +75,11 @@ class Watchdog {
     std::mutex mutex;
     std::unique_lock lock(mutex);
     std::condition_variable_any().wait_for(lock, stop, kResponseTimeout, [] { return false; });
-    ::shutdown(socket_.get(), SHUT_RDWR);
+    ::shutdown(socket_, SHUT_RDWR);
+    ::close(socket_);
   }
 
-  const sdk::Fd socket_;  // a copy, because Poco closes its own after an error
+  const int socket_;  // a copy, because Poco closes its own after an error
   std::jthread thread_;
   std::stop_callback<std::function<void()>> on_stop_;
 };

@@ -8,7 +8,7 @@
 
 #include "host/config.hpp"
 #include "host/issuers/issuer.hpp"
-#include "runtime/auth/outside_token.hpp"
+#include "runtime/outside_token.hpp"
 
 namespace kvstore::host::issuers {
 

@@ -179,7 +179,7 @@ def test_keys_rotate_and_outlast_their_issuer():
 def test_a_watch_ends_with_its_token():
     with site() as (cluster, issuer):
         status, _, body = request(holder(cluster[0], issuer.token(exp=time.time() + 2)), "GET", "/keyspaces/shop/watch?prefix=k&wait=25s")
-        assert "expired" in str(body), (status, body)
+        assert status == 401, body
 
 
 def test_keys_come_only_from_a_trusted_source():

@@ -67,11 +67,6 @@ ordered_json Survey::describe(const Keyspace& keyspace, const Catalog& catalog,
     out["keys"] = progress.keys;
     out["bytes"] = progress.bytes;
     out["auth"] = progress.auth;
-    // A keyspace of a cluster without users has nothing to be unified with.
-    if (progress.directory_version != 0) {
-      out["unified"] = progress.is_unified;
-      out["cluster_rules_revision"] = progress.directory_version;
-    }
     out["backup_time_ms"] = std::max(progress.backup_time_ms, ctx.backup_time_ms(keyspace.cluster));
   }
   describe_settings(keyspace, &out);
@@ -79,8 +74,15 @@ ordered_json Survey::describe(const Keyspace& keyspace, const Catalog& catalog,
   if (keyspace.grows) out["grows"] = true;
   if (keyspace.is_pinned) out["pinned"] = true;
   std::string problem = problem_of(keyspace, catalog, members, eligible_hosts);
-  if (problem.empty() && leader != nullptr)
-    problem = exposure_of(keyspace, *progress_of(leader->id), ctx.applied());
+  if (leader != nullptr) {
+    const ReplicaProgress& progress = *progress_of(leader->id);
+    // A keyspace of a cluster without users has nothing to be unified with.
+    if (progress.directory_version != 0) {
+      out["unified"] = progress.is_unified;
+      out["cluster_rules_revision"] = progress.directory_version;
+    }
+    if (problem.empty()) problem = exposure_of(keyspace, progress, ctx.applied());
+  }
   if (!problem.empty()) {
     out["problem"] = problem;
     if (out["status"] == "ok") out["status"] = "degraded";

@@ -16,9 +16,9 @@
 #include <kvstore/abi/api.h>
 
 #include "kv/auth/rules.hpp"
-#include "runtime/auth/outside_token.hpp"
 #include "runtime/auth/password_attempts.hpp"
 #include "runtime/auth/session_table.hpp"
+#include "runtime/outside_token.hpp"
 
 namespace kvstore::node::runtime {
 

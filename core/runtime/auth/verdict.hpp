@@ -8,7 +8,7 @@
 #include <kvstore/abi/api.h>
 
 #include "kv/auth/rules.hpp"
-#include "runtime/auth/outside_token.hpp"
+#include "runtime/outside_token.hpp"
 
 namespace kvstore::node::runtime {
 

@@ -325,8 +325,7 @@ void SimNode::schedule_tick() {
     });
     if (host_ != this) host_->controller().local_replicas().on_progress(id_, progress_of(node()));
     // As in the runtime, a keyspace reports that it has followed the cluster's users.
-    if (host_ != this && running() && machine().rules()->directory_state().version != 0)
-      on_view(view_);
+    if (host_ != this && running() && progress_of(*node_).directory_version != 0) on_view(view_);
     schedule_tick();
   });
 }
