@@ -124,7 +124,7 @@ TEST_CASE("invalid credentials are rejected without being shown") {
     CHECK(client.error().kind == ErrorKind::kInvalidArgument);
     CHECK(client.error().message.find("secret") == std::string::npos);
   }
-  CHECK(Client::create({.token = std::string(4096, 'x')}).ok());
+  CHECK(Client::create({.token = std::string(16384, 'x')}).ok());
 }
 
 TEST_CASE("a TLS handshake can be cancelled") {
