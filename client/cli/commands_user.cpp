@@ -92,6 +92,10 @@ int run_user_add(const Options& options, client::Client& client, Io& io) {
                      "added");
 }
 
+bool has_login(const client::ClientOptions& given) {
+  return !(given.user + given.token + given.token_file + given.tls.cert_file).empty();
+}
+
 int run_user_passwd(const Options& options, client::Client& client, Io& io) {
   const AuthOptions& auth = options.auth;
   auto body = with_login(auth, io, {{"exists", true}});
@@ -99,8 +103,9 @@ int run_user_passwd(const Options& options, client::Client& client, Io& io) {
   std::vector<Json> made_keys;
   if (auth.keeps_keys) {
     (*body)["keep_keys"] = true;
-  } else if (const auto others = other_keyspaces(options, client)) {
-    made_keys = find_made_keys(options, *others);
+  } else if (has_login(options.client_options())) {
+    if (const auto others = other_keyspaces(options, client))
+      made_keys = find_made_keys(options, *others);
   }
   const int code =
       change_user(options, client, io, {"PUT", auth_path("users", auth.name), *body},
@@ -275,6 +280,7 @@ std::optional<client::Error> provide_admin(const Options& options, Io& io) {
     user = body ? home->auth_json("PUT", path,
                                   body->dump(-1, ' ', false, Json::error_handler_t::replace))
                 : body.error();
+    if (user && options.format == Format::kTable) print_change(options, {}, "added", io, {});
   }
   return user ? std::nullopt : std::optional(user.error());
 }

@@ -388,7 +388,8 @@ renewal, new certificates are signed by the old CA.  finish refuses while one de
 A keyspace is separate if it has turned auth on by itself, or if version 0.3.0 has left it in a
 secured cluster.  Afterwards it has the cluster's state of auth, and admits the users with a
 cluster-wide role.  Its local users, keys and leases stay.  Its root loses a password that it
-has inherited from 'default'.  Give the clients of an open keyspace their credentials first.
+has inherited from 'default'.  Its mirrors then need the cluster's root.  Give the clients of an
+open keyspace their credentials first.
 
 The command shows who gains access, and asks.  It needs root in 'default' and in each keyspace:
 the same password or certificate, or --token-dir.  With --keyspace, that keyspace's root is enough.

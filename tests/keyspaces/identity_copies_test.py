@@ -52,6 +52,29 @@ def test_a_new_user_inherits_nothing_of_one_whom_a_restore_has_lost():
             equal(status_in(new[0], "shop", bob), 403)
 
 
+def test_a_restore_revives_no_key_and_no_password():
+    with Cluster(1, settings=QUICK) as cluster:
+        node = cluster[0]
+        turn_auth_on(cluster)
+        create(node, "shop")
+        ann = node.using(authorization=add_administrator(node, "ann"))
+        key = "Bearer " + ok(ann, "POST", "/keyspaces/shop/auth/keys", {"user": "root"})["key"]
+        file = save(cluster, "shop")
+        ok(node, "DELETE", "/auth/users/ann")
+        restore_as(node, file, "copy")
+        wait_for("root's access", lambda: status_in(node, "copy", basic("root", "secret")) == 200)
+        equal(status_in(node, "copy", key), 401)
+
+        root = ok(node, "POST", "/auth/keys", {})["key"]
+        ok(node, "PUT", "/auth/users/root", {"password": None, "keep_keys": True})
+        file.write_bytes(ok(node.using(authorization="Bearer " + root), "GET", "/admin/snapshot"))
+        new = Cluster(1, settings=QUICK | {"auth.required": True, "auth.root_password_file": str(as_root(cluster)[-1])})
+        client(new[0], "snapshot", "restore", file, "--data-dir", new[0].data_dir)
+        new.use(authorization="Bearer " + root)
+        with new:
+            equal(status_in(new[0], "default", basic("root", "secret")), 401)
+
+
 def test_a_keyspace_stays_closed_elsewhere_and_gets_a_root():
     with Cluster(1, settings=QUICK) as cluster, Cluster(1) as other:
         turn_auth_on(cluster)

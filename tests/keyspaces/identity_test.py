@@ -239,3 +239,12 @@ def test_keys_end_with_the_password_that_made_them_in_any_keyspace():
             equal({status_in(node, "shop", key) for key in keys}, {200})
             equal(client(node, *as_root(cluster), "user", *command).count("of user root in shop"), 3)
             equal([status_in(node, "shop", key) for key in [of_root, *keys]], [200, 401, 401, 401])
+
+
+def test_only_the_leader_unifies_without_forwarding():
+    with Cluster(2) as cluster:
+        create(cluster[0], "shop")
+
+        def statuses():
+            return sorted(request(node, "POST", "/keyspaces/shop/auth/unify?forward=false", {})[0] for node in cluster.nodes)
+        wait_for("a refusal by the follower", lambda: statuses() == [200, 421])

@@ -182,6 +182,27 @@ def test_the_backup_of_an_idle_keyspace_stays_current():
             assert "gap" not in agent.log() and "not arrived" not in agent.log(), agent.log()
 
 
+def test_the_marks_of_restarted_agents_hide_no_other_history():
+    with Cluster(1) as cluster:
+        node, folder, image = cluster[0], cluster.dir / "backup", cluster.dir / "image"
+        create(node, "shop")
+        node.stop()
+        shutil.copytree(node.data_dir, image)
+        node.restart()
+        with Agent(cluster, folder, ALL, changes="10s") as agent:
+            agent.wait_log("stored a base", 2)
+            ok(node, "PUT", "/keyspaces/shop/kv/lost", "v")
+        node.stop()
+        shutil.rmtree(node.data_dir)
+        image.rename(node.data_dir)
+        node.restart()
+        before = wait_for("the keyspace", lambda: ok(node, "GET", "/keyspaces/shop/kv"))["revision"]
+        agent = Agent(cluster, folder, ALL).start()
+        wait_for("the refusal", lambda: any("'shop'" in line and "another history" in line for line in agent.log().splitlines()))
+        agent.kill()
+        equal(ok(node, "GET", "/keyspaces/shop/kv")["revision"], before)
+
+
 def test_an_encrypted_backup_gets_no_plaintext():
     with Cluster(1) as cluster:
         folder = cluster.dir / "backup"

@@ -292,7 +292,7 @@ def test_client_input():
                   [9, MIB]) for name, head in (("kvstore", b'{"key":'), ("Consul", b""), ("etcd", b'{"header":'))),
             *file_rows("--token-file", 16 * KIB, command("get k --token-file"), "16384"),
             *file_rows("--password-file", 16 * KIB, command("get k --user=u --password-file"), "16384"),
-            *file_rows("--password-hash-file", 4 * KIB, command("user add u --password-hash-file"), "4096"),
+            *file_rows("--password-hash-file", 16 * KIB, command("user add u --password-hash-file"), "16384"),
             *file_rows("--key-file", 64 * KIB, command("snapshot save out --key-file"), SECRET),
             *(Row(f"--tls, {name}", 16 * MIB, "bytes", lambda n, name=name: [*secure, changed(user, name, b"", n)],
                   "16 MiB|in PEM format") for name in ("ca.crt", "client.crt", "client.key", "crl.pem")),

@@ -51,6 +51,7 @@ client::Result<Side> open_default(const Side& side) {
 // The revocations of cluster users travel with `default`, whose mirror may be behind.
 Failure catch_up_users(Side& from, Side& to) {
   if (!has_cluster_root(from) || !has_cluster_root(to)) return std::nullopt;
+  if (Failure failed = check_permission(from)) return failed;
   client::Result<Side> source = open_default(from);
   client::Result<Side> target = source ? open_default(to) : source.error();
   Failure failed = !target ? target.error() : Failure();

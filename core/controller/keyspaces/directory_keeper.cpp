@@ -19,10 +19,10 @@ void DirectoryKeeper::follow(const Keyspace& keyspace) {
   // A new group has no directory that would stop a copy from before an acknowledged revocation.
   if (home_->revision() < keyspace.rules_revision) return;
   const kv::auth::Rules& own = *applied.rules;
-  const std::pair current{home_->revision(), own.stamp()};
+  const bool is_primary = !applied.mirror || applied.mirror->is_primary();
+  const std::tuple current{home_->revision(), own.stamp(), is_primary};
   if (current == settled_) return;
-  const kv::auth::Standing standing{!applied.mirror || applied.mirror->is_primary(),
-                                    keyspace.is_born_unified() && own.revision() == 0,
+  const kv::auth::Standing standing{is_primary, keyspace.is_born_unified() && own.revision() == 0,
                                     keyspace.root_password_hash};
   const auto change = kv::auth::next_directory_change(own, *home_, standing);
   if (!change) {

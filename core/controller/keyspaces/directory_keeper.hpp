@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <tuple>
 #include <utility>
 
 #include "controller/keyspaces/catalog.hpp"
@@ -25,8 +26,8 @@ class DirectoryKeeper {
   Proposer& proposer_;
 
   kv::auth::RulesPtr home_;
-  // The revision of `home_` and the stamp of the own rules that last needed no change.
-  std::pair<uint64_t, uint64_t> settled_{UINT64_MAX, 0};
+  // The revision of `home_`, the stamp of the own rules and the role that last needed no change.
+  std::tuple<uint64_t, uint64_t, bool> settled_{UINT64_MAX, 0, false};
   uint64_t next_attempt_ms_ = 0;  // UINT64_MAX while a change is proposed
 };
 

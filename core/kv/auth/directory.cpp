@@ -74,14 +74,15 @@ class Differences {
   size_t bytes_ = 0;
 };
 
-// Returns the change that deletes the keyspace's keys whose maker is about to leave the directory,
-// or to get a new password.  Returns nothing if there are none.
+// Returns the change that deletes the keyspace's keys whose maker has been deleted, or has a new
+// password.  Returns nothing if there are none.
 std::optional<Change> revoking_change(const Rules& own, const Rules& home) {
   Change change{own.revision(), {}, {}};
   for (const auto& [id, key] : own.service_keys()) {
-    const User* old = is_cluster_id(key->maker.value_or(0)) ? own.user(*key->maker) : nullptr;
-    const User* now = old != nullptr ? home.user(number_in_default(old->number)) : nullptr;
-    if (old != nullptr && (now == nullptr || now->key_epoch > old->key_epoch))
+    const uint64_t number = number_in_default(key->maker.value_or(0));
+    const User* maker = home.user(number);
+    if (key->maker == cluster_id_of(home, number) &&
+        (maker == nullptr || maker->key_epoch > key->maker_epoch))
       change.deletes.push_back(encode(*key).first);
   }
   if (change.deletes.empty()) return std::nullopt;

@@ -1,6 +1,7 @@
 #include "kv/auth/records.hpp"
 
 #include "base/codec.hpp"
+#include "kv/auth/ids.hpp"
 #include "kv/commands/validate.hpp"
 
 namespace kvstore::kv::auth {
@@ -138,6 +139,7 @@ Record encode(const ServiceKey& key) {
   e.varint(key.expires_ms);
   e.bytes(key.label);
   if (key.maker) e.varint(*key.maker);
+  if (is_cluster_id(key.maker.value_or(0))) e.varint(key.maker_epoch);
   return record;
 }
 
@@ -225,6 +227,7 @@ Result<ServiceKey> decode_service_key(Bytes key, Bytes value) {
   out.expires_ms = d.varint();
   out.label = d.bytes();
   if (is_long_record(value)) out.maker = d.varint();
+  if (is_cluster_id(out.maker.value_or(0))) out.maker_epoch = d.varint();
   if (!d.done() || out.id == 0 || out.user == 0)
     return corrupt("the record of a service key is malformed");
   return out;

@@ -124,6 +124,7 @@ struct ServiceKey {
   // The user whose password made it, also through a session or another key; 0: none.  Unknown for
   // a key from before kRevocationLevel.
   std::optional<uint64_t> maker = {};
+  uint64_t maker_epoch = 0;  // of a cluster user: User::key_epoch at the creation
   bool operator==(const ServiceKey&) const = default;
 };
 

@@ -60,12 +60,15 @@ Result<Document> key_create(VerbCall* call) {
   }
   if (count >= kv::auth::kUserServiceKeysMax)
     return above_limit("a user", kv::auth::kUserServiceKeysMax, "service keys");
-  const ServiceKey key{inputs.key_id,
-                       (*user)->number,
-                       inputs.key_sha256,
-                       ttl_ms == 0 ? 0 : inputs.now_ms + ttl_ms,
-                       label,
-                       maker_of_new_key(*call)};
+  ServiceKey key{inputs.key_id,
+                 (*user)->number,
+                 inputs.key_sha256,
+                 ttl_ms == 0 ? 0 : inputs.now_ms + ttl_ms,
+                 label,
+                 maker_of_new_key(*call)};
+  const User* maker = call->rules.user(maker_of(key));
+  if (maker != nullptr && kv::auth::is_cluster_id(maker->number))
+    key.maker_epoch = maker->key_epoch;
   call->put(key);
   Document out = key_document(call->rules, key);
   out["key"] = inputs.key_text;

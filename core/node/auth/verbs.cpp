@@ -73,8 +73,8 @@ Result<Document> auth_unify(VerbCall* call) {
   const bool is_dry_run = call->arguments.boolean("dry_run").value_or(false);
   if (Status s = call->arguments.finish(); !s.ok()) return s;
   const Rules& rules = call->rules;
-  if (!call->inputs.is_keyspace)
-    return invalid_argument("'default' has the cluster users: use another keyspace");
+  if (!call->inputs.is_keyspace)  // it has the cluster users
+    return Document{{"was_unified", true}, {"turns_on", false}, {"root_password", "none"}};
   if (call->inputs.feature_level < kv::kIdentityLevel)
     return Status(Code::kUnsupported, "cluster users need feature level 20: upgrade all nodes");
   const Mode of_cluster = rules.directory_state().mode;

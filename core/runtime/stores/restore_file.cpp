@@ -204,25 +204,25 @@ bool is_omitted(const RestoreFile& file, const wire::SnapshotPair& pair) {
   return file.drops_users && pair.key.starts_with(kv::auth::kPrefix);
 }
 
-std::string with_first_password(const RestoreFile& file, const wire::SnapshotPair& pair) {
+std::string with_first_password(const wire::SnapshotPair& pair, Bytes hash) {
   Result<kv::auth::User> user = kv::auth::decode_user(pair.key, pair.value);
   if (!user || user->name != kv::auth::kRootName || !user->password_hash.empty())
     return std::string(pair.value);
-  user->password_hash = file.root_password_hash;
+  user->password_hash = hash;
   return kv::auth::encode(*user).second;
 }
 
 // Writes the pairs to the plugin. Draws a new session secret. Raises the revision, unless changes
 // must be replayed first.
 Status put_renewed(plugin::Restore* restore, const RestoreFile& file,
-                   std::span<const wire::SnapshotPair> pairs) {
+                   std::span<const wire::SnapshotPair> pairs, Bytes root_password_hash = {}) {
   const uint64_t revision = file.changes ? file.header.revision : file.revision;
   std::vector<wire::SnapshotPair> changed(pairs.begin(), pairs.end());
   std::erase_if(changed, [&](const wire::SnapshotPair& pair) { return is_omitted(file, pair); });
   std::list<std::string> values;
   for (wire::SnapshotPair& pair : changed) {
     if (pair.table == kv::kTableSystem && pair.key.starts_with(kv::auth::kUserPrefix))
-      pair.value = values.emplace_back(with_first_password(file, pair));
+      pair.value = values.emplace_back(with_first_password(pair, root_password_hash));
     const bool is_machine = pair.key == kv::kMachineKey;
     if (pair.table != kv::kTableSystem || (!is_machine && pair.key != kv::auth::kSettingsKey))
       continue;
@@ -240,12 +240,16 @@ Status put_renewed(plugin::Restore* restore, const RestoreFile& file,
 // The system records of a snapshot that a restore needs at its end.  Empty: it has none.
 struct SavedRecords {
   std::string machine, mirror, lineage;
+  bool is_unified = false;  // its record precedes those of the users
 
   void take(const wire::SnapshotPair& pair) {
     if (pair.table != kv::kTableSystem) return;
     if (pair.key == kv::kMachineKey) machine = pair.value;
     if (pair.key == kv::kMirrorKey) mirror = pair.value;
     if (pair.key == kv::kLineageKey) lineage = pair.value;
+    if (pair.key != kv::auth::kSettingsKey) return;
+    const Result<kv::auth::Settings> settings = kv::auth::decode_settings(pair.value);
+    is_unified = settings && settings->scope == kv::auth::Scope::kUnified;
   }
 };
 
@@ -477,7 +481,8 @@ Status restore_state(const RestoreFile& file, plugin::StateStore* state,
   SavedRecords saved;
   wire::SnapshotFileReader reader([&](std::span<const wire::SnapshotPair> pairs) {
     for (const wire::SnapshotPair& pair : pairs) saved.take(pair);
-    return put_renewed(&*restore, file, pairs);
+    return put_renewed(&*restore, file, pairs,
+                       saved.is_unified ? Bytes(file.root_password_hash) : Bytes());
   });
   if (Status s = read_file(file, /*whole=*/true, &reader); !s.ok()) return s;
   if (reader.fingerprint() != file.fingerprint) {

@@ -70,7 +70,7 @@ struct RestoreFile {
   };
   std::optional<Changes> changes;
   bool drops_users = false;  // omit the access rules; for `backup verify --restore`
-  // For a root without a password, such as that of a keyspace whose root was a cluster user.
+  // For a keyspace that becomes a cluster, if its root has logged in as a cluster user.
   std::string root_password_hash;
   std::optional<raft::Configuration> voters;  // from save_restore_voters()
   RestoreCheck may_continue = always_continue;

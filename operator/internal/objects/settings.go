@@ -2,7 +2,6 @@ package objects
 
 import (
 	"cmp"
-	"cmp"
 	"maps"
 	"slices"
 	"strings"

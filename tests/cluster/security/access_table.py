@@ -123,7 +123,7 @@ API = {
     "GET /auth": Row(USER, verb="auth.status"),
     "PUT /auth": Row(ROOT, sends({"state": "off"}), "auth.set"),
     "POST /auth/login": Row(ANYONE, sends({"user": "root", "password": ROOT_PASSWORD}), "auth.login"),
-    "POST /auth/unify": Row(ROOT, sends({"dry_run": True}), "auth.unify", 400),  # not for `default`
+    "POST /auth/unify": Row(ROOT, sends({"dry_run": True}), "auth.unify"),
     "POST /auth/logout": Row(USER, verb="auth.logout"),
     "POST /auth/ticket": Row(BACKUP, verb="auth.ticket"),
     # Users may also read their own record and roles, and manage their own password and keys.

@@ -336,7 +336,7 @@ def test_credentials_work_over_both_protocols():
                 assert "second" in watch.receive()
             session("get app/k", 6)
         client_of(node, "http", *tls, "--user", "app").fails("get k", 2, "--password-file")
-        client_of(node, "http", *tls, "--token-file", "/dev/zero").fails("get k", 2, "4096 bytes")
+        client_of(node, "http", *tls, "--token-file", "/dev/zero").fails("get k", 2, "16384 bytes")
         client_of(node, "http", "--tls", node.tls, "--token-file", "").fails("get k", 2, "is empty")
         client_of(node, "grpc", *tls, *login).fails("user list", 5, "--protocol http")
 

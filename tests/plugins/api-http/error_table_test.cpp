@@ -182,6 +182,7 @@ class Producers {
                                                        {"role_exists", KVS_E_CONFLICT},
                                                        {"root_required", KVS_E_CONFLICT},
                                                        {"rules_changed", KVS_E_CONFLICT},
+                                                       {"pending", KVS_E_CONFLICT},
                                                        {"quota_exceeded", KVS_E_NO_SPACE},
                                                        {"namespace_not_found", KVS_E_NOT_FOUND},
                                                        {"not_empty", KVS_E_CONFLICT},

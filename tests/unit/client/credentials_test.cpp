@@ -113,7 +113,7 @@ TEST_CASE("a failed login does not make the outcome of a write unknown") {
 
 TEST_CASE("invalid credentials are rejected without being shown") {
   const std::vector<ClientOptions> invalid = {{.token = "secret\r\nHost: x"},
-                                              {.token = "secret" + std::string(4091, 'x')},
+                                              {.token = "secret" + std::string(16379, 'x')},
                                               {.token = "secret", .user = "u", .password = "p"},
                                               {.password = "secret"},
                                               {.user = "u", .password = "secret\xff"},

@@ -383,6 +383,7 @@ TEST_CASE_FIXTURE(KeyspaceCluster, "an upgrade changes no access until the keysp
   const Answer turned_on = attempt("auth.set", {{"state", "on"}, {"force", true}});
   CHECK_MESSAGE(has(turned_on.message, "'open': still open"), turned_on.message);
   verb("keyspace.create", {{"name", "heir"}});
+  CHECK(attempt("auth.unify", nlohmann::json::object(), "heir").status == KVS_E_UNSUPPORTED);
   verb("auth.user.put", {{"name", "ann"}, {"password", "local"}, {"roles", {"root"}}}, "heir");
   // For each keyspace: anonymous, root, the cluster's ann, and the local ann.
   const auto verdicts = [this] {

@@ -139,7 +139,7 @@ class Agent {
   client::Result<client::PutResult> write_status(const std::string& cluster, uint64_t mod_revision);
   // Returns the status key, or nothing if `default` has it and does not respond.
   std::optional<std::vector<client::Item>> read_status(const client::TxnResult& current);
-  // `status_revision` is that of the status key in `default`.
+  // `status_revision` is that of the status key in `default`, or 0.  Requires `writers_`.
   void mark_time(uint64_t status_revision);
   client::Client& status_client() { return home_ ? *home_ : client_; }
   void release_key();
@@ -227,14 +227,17 @@ std::optional<std::vector<client::Item>> Agent::read_status(const client::TxnRes
 
 // Makes a revision without changes.  It follows the write of the status, and gets its time.
 void Agent::mark_time(uint64_t status_revision) {
-  uint64_t time_ms = 0;
-  const auto read = home_->history(client::KeyRange::of_key(key_),
-                                   {.limit = 1, .revision = status_revision, .keys_only = true},
-                                   [&](const client::Change& change) {
-                                     time_ms = change.time_ms;
-                                     return false;
-                                   });
-  if (!read) return monitor_.log_failure("read the history of " + key_, read.error());
+  uint64_t time_ms = tools::unix_time_ms();  // while `default` takes no writes
+  const auto take_time = [&time_ms](const client::Change& change) {
+    time_ms = change.time_ms;
+    return false;
+  };
+  if (status_revision != 0) {
+    const auto read =
+        home_->history(client::KeyRange::of_key(key_),
+                       {.limit = 1, .revision = status_revision, .keys_only = true}, take_time);
+    if (!read) return monitor_.log_failure("read the history of " + key_, read.error());
+  }
   client::Txn txn;
   txn.then_ops = {client::Operation::get(key_), client::Operation::put(key_, ""),
                   client::Operation::del(key_)};
@@ -242,7 +245,7 @@ void Agent::mark_time(uint64_t status_revision) {
   if (!marked) return monitor_.log_failure("write " + key_, marked.error());
   status_revision_ = marked->revision;
   // An existing key has been deleted, which is a change with a time of its own.
-  if (writers_ && marked->results.front().items.empty())
+  if (marked->results.front().items.empty())
     writers_->recorder.add_mark({marked->revision, marked->revision, time_ms});
 }
 
@@ -273,18 +276,19 @@ Failure Agent::tick_on_primary(const client::TxnResult& current) {
     writers_->recorder.check_progress(current.revision);
     return std::nullopt;
   }
+  uint64_t home_revision = 0;
   if (status) {
     const auto written =
         write_status(current.info.cluster, items.empty() ? 0 : items.front().mod_revision);
     if (!written && written.error().kind == client::ErrorKind::kConditionFailed)
       return std::nullopt;
-    if (written && home_) mark_time(written->revision);
-    if (written && !home_) status_revision_ = written->revision;
+    if (written) (home_ ? home_revision : status_revision_) = written->revision;
     // A cluster that refuses writes, for example with a full disk, still gets its backups.
     if (!written && !home_) monitor_.log_failure("write " + key_, written.error());
   }
   if (Failure fatal = monitor_.fatal_error()) return fatal;
   if (writers_) {
+    if (home_) mark_time(home_revision);  // not earlier, because the history check accepts any mark
     writers_->recorder.check_progress(current.revision);
     return std::nullopt;
   }

@@ -54,12 +54,19 @@ client::Result<uint64_t> latest_time(const Session& session, size_t server, uint
 client::Result<History> compare_history(const Session& session, size_t server,
                                         const ChangeFile& file) {
   auto time_ms = latest_time(session, server, file.last, file.last);
+  // A file may end with a mark, which has no time here.  Then none of its changes is later.
+  if (time_ms && *time_ms == kNoChanges) {
+    time_ms =
+        file.first < file.last ? latest_time(session, server, file.first, file.last) : time_ms;
+    if (!time_ms) return time_ms.error();
+    return *time_ms <= file.time_ms || *time_ms == kNoChanges ? History::kSame : History::kOther;
+  }
   // If the clock went backwards, an earlier revision has the time of the file.
   if (time_ms && *time_ms != 0 && *time_ms < file.time_ms)
     time_ms = latest_time(session, server, file.first, file.last);
   if (!time_ms) return time_ms.error();
   if (*time_ms == 0) return History::kUnknown;
-  return *time_ms == file.time_ms || *time_ms == kNoChanges ? History::kSame : History::kOther;
+  return *time_ms == file.time_ms ? History::kSame : History::kOther;
 }
 
 client::Result<History> compare_history(const Session& session, size_t server,
