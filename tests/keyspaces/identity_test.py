@@ -242,9 +242,9 @@ def test_keys_end_with_the_password_that_made_them_in_any_keyspace():
 
 
 def test_only_the_leader_unifies_without_forwarding():
-    with Cluster(2) as cluster:
+    with Cluster(2, settings={"raft.election_timeout_ms": 3000}) as cluster:
         create(cluster[0], "shop")
-
-        def statuses():
-            return sorted(request(node, "POST", "/keyspaces/shop/auth/unify?forward=false", {})[0] for node in cluster.nodes)
-        wait_for("a refusal by the follower", lambda: statuses() == [200, 421])
+        leader = wait_for("a leader", lambda: ok(cluster[0], "GET", "/keyspaces/shop")["leader"])
+        follower = next(node for node in cluster.nodes if node.name != leader)
+        equal(refusal(follower, "POST", "/keyspaces/shop/auth/unify?forward=false", {})[0], 421)
+        equal(ok(follower, "POST", "/keyspaces/shop/auth/unify", {})["was_unified"], False)
