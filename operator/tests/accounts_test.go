@@ -59,6 +59,6 @@ func TestServiceAccountsWithChart(t *testing.T) {
 	t.Parallel()
 	s := newNamespace(t)
 	s.imitateCertManager()
-	s.helm("install", "kv", plainChart, "--set=tls.issuerRef.name=ca,replicas=1,serviceAccounts.enabled=true,serviceAccounts.issuer="+bed.Issuer)
+	s.helm("install", "kv", plainChart, "--set=tls.issuerRef.name=ca,serviceAccounts.enabled=true,serviceAccounts.issuer="+bed.Issuer)
 	s.checkServiceAccounts()
 }

@@ -1889,6 +1889,20 @@ spec:
                     - LoadBalancer
                     type: string
                 type: object
+              serviceAccounts:
+                description: Let pods log in with the token of their service account.
+                properties:
+                  audience:
+                    description: The audience that a pod must request. By default,
+                      it is NAME.NAMESPACE of this cluster.
+                    type: string
+                  issuer:
+                    default: https://kubernetes.default.svc.cluster.local
+                    description: The issuer that "kubectl get --raw /.well-known/openid-configuration"
+                      shows.
+                    minLength: 1
+                    type: string
+                type: object
               stopped:
                 description: Stop all members and agents, and keep their volumes.
                 type: boolean
