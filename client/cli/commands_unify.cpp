@@ -61,6 +61,9 @@ void print_plan(const Json& result, std::ostream& out) {
 // Without --keyspace, returns those that are separate, or whose state is unknown.
 client::Result<std::vector<client::Keyspace>> separate_keyspaces(const Options& options,
                                                                  client::Client& client) {
+  if (options.keyspace == "default")
+    return client::Error{client::ErrorKind::kRefused, "invalid",
+                         "'default' has the cluster users: name another keyspace, or none"};
   if (!options.keyspace.empty()) {
     std::vector<client::Keyspace> named(1);
     named.front().name = options.keyspace;

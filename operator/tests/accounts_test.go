@@ -35,7 +35,7 @@ func (s site) checkServiceAccounts() {
 		transport := pod.http.Transport.(*http.Transport)
 		transport.TLSClientConfig = &tls.Config{RootCAs: transport.TLSClientConfig.RootCAs, ServerName: transport.TLSClientConfig.ServerName}
 		pod.http.Transport = withToken{transport, strings.TrimSpace(s.kubectl("create", "token", account, "--audience="+audience))}
-		return pod.call("PUT", "/keyspaces/shop/kv/k", "1", nil)
+		return pod.call("PUT", "/keyspaces/shop/kv/k", `{"text": "v"}`, nil)
 	}
 	audience := s.name + "." + s.namespace
 	s.eventually(func() error { return put("api", audience) })

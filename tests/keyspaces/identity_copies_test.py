@@ -2,10 +2,11 @@
 
 Method: snapshots and mirrors of single keyspaces, between real servers.
 """
+from backup.agent import Agent
 from harness import Cluster, basic, equal, wait_for
 from harness.api import ok, refusal, turn_auth_on
 from harness.keyspaces import create
-from harness.programs import client
+from harness.programs import client, run_client
 from identity_test import QUICK, as_root, status_in
 from mirror.mirrors import Mirror, mirror, status
 
@@ -73,6 +74,76 @@ def test_a_restore_revives_no_key_and_no_password():
         new.use(authorization="Bearer " + root)
         with new:
             equal(status_in(new[0], "default", basic("root", "secret")), 401)
+
+
+def root_key(node, authorization, keyspace="shop"):
+    return "Bearer " + ok(node.using(authorization=authorization), "POST", f"/keyspaces/{keyspace}/auth/keys", {"user": "root"})["key"]
+
+
+def restored(file, authorization, **settings):
+    new = Cluster(1, settings=QUICK | settings)
+    client(new[0], "snapshot", "restore", file, "--data-dir", new[0].data_dir)
+    new.use(authorization=authorization)
+    return new
+
+
+def test_a_new_password_ends_keys_that_are_newer_than_the_restored_users():
+    with Cluster(1, settings=QUICK) as cluster:
+        node, root = cluster[0], basic("root", "secret")
+        turn_auth_on(cluster)
+        create(node, "shop")
+        add_administrator(node, "ann")
+        users = save(cluster, "default")
+        ok(node, "PUT", "/auth/users/ann", {"password": "second"})
+        key = root_key(node, basic("ann", "second"))
+        with restored(users, root) as new:
+            restore_as(new[0], save(cluster, "shop"), "shop")
+            wait_for("the key's access", lambda: status_in(new[0], "shop", key) == 200)
+            ok(new[0], "PUT", "/auth/users/ann", {"password": "third"})
+            equal(status_in(new[0], "shop", key), 401)
+
+
+def test_a_key_that_has_outlived_its_maker_makes_working_keys():
+    with Cluster(1, settings=QUICK) as cluster:
+        node = cluster[0]
+        turn_auth_on(cluster)
+        create(node, "shop")
+        ok(node, "PUT", "/auth/users/eve", {"password": "hers", "roles": ["root"]})
+        old = root_key(node, basic("eve", "hers"), "default")
+        ok(node, "PUT", "/auth/users/eve", {"password": None, "keep_keys": True})
+        ok(node, "DELETE", "/auth/users/eve")
+        key = root_key(node, old)
+        ok(node, "PUT", "/auth/users/root", {"password": "secret", "keep_keys": True})  # waits for the keyspace
+        equal(status_in(node, "shop", key), 200)
+
+
+def test_a_keyspace_gets_the_first_password_once():
+    with Cluster(1, settings=QUICK) as cluster:
+        node, root, folder = cluster[0], basic("root", "secret"), cluster.dir / "backup"
+        create(node, "shop")
+        ok(node, "PUT", "/auth/roles/root", {})
+        ok(node, "PUT", "/auth/users/root", {"roles": ["root"], "password": "secret"})
+        # Only the replayed changes have the keyspace's root.
+        with Agent(cluster, folder, *as_root(cluster)) as agent:
+            agent.wait_log("stored a base", 2)
+            cluster.use(authorization=root)
+            ok(node, "PUT", "/auth", {"state": "on", "force": True})
+            revision = ok(node, "PUT", "/keyspaces/shop/kv/k", "v")["revision"]
+            selection = "--from", folder, "--keyspace=shop", f"--revision={revision}"
+            wait_for("its change file", lambda: run_client(node, "backup", "export", *selection, code=None).returncode == 0)
+            agent.kill()  # a stop could take another base
+        settings = {"auth.required": True, "auth.root_password_file": str(as_root(cluster)[-1])}
+        first = Cluster(1, settings=QUICK | settings)
+        client(first[0], "backup", "restore", *selection, "--data-dir", first[0].data_dir)
+        first.use(authorization=root)
+        with first:
+            equal(ok(first[0], "GET", "/kv/k")["value"], "dg==")
+            key = root_key(first[0], root, "default")
+            ok(first[0], "PUT", "/auth/users/root", {"password": None, "keep_keys": True})
+            file = cluster.dir / "second"
+            file.write_bytes(ok(first[0].using(authorization=key), "GET", "/admin/snapshot"))
+        with restored(file, key, **settings) as second:
+            equal([status_in(second[0], "default", one) for one in (key, root)], [200, 401])
 
 
 def test_a_keyspace_stays_closed_elsewhere_and_gets_a_root():

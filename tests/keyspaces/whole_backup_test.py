@@ -4,6 +4,7 @@ Method: the commands of docs/operate/backup.md with --all-keyspaces, against rea
 """
 import json
 import shutil
+import signal
 import subprocess
 import urllib.request
 import zlib
@@ -201,6 +202,40 @@ def test_the_marks_of_restarted_agents_hide_no_other_history():
         wait_for("the refusal", lambda: any("'shop'" in line and "another history" in line for line in agent.log().splitlines()))
         agent.kill()
         equal(ok(node, "GET", "/keyspaces/shop/kv")["revision"], before)
+
+
+def test_a_mark_at_the_revision_of_a_lost_write_hides_no_other_history():
+    def lose_a_write(cluster, keeps_running):
+        node, folder, image = cluster[0], cluster.dir / "backup", cluster.dir / "image"
+        create(node, "shop")
+        node.stop()
+        shutil.copytree(node.data_dir, image)
+        node.restart()
+        agent = Agent(cluster, folder, ALL).start()
+        agent.wait_log("stored a base", 2)
+        lost = ok(node, "PUT", "/keyspaces/shop/kv/lost", "v")["revision"]
+        wait_for("a later file without changes", lambda: run_client(
+            node, "backup", "export", "--from", folder, "--keyspace=shop", f"--revision={lost + 5}", code=None).returncode == 0)
+        agent.process.send_signal(signal.SIGSTOP)
+        last = ok(node, "GET", "/keyspaces/shop/kv")["revision"] + 1  # a mark may be under way
+        node.stop()
+        shutil.rmtree(node.data_dir)
+        image.rename(node.data_dir)
+        node.restart()
+        with Agent(cluster, cluster.dir / "other", ALL, "--name=other") as other:
+            other.wait_log("stored a base", 2)
+            wait_for("its marks", lambda: ok(node, "GET", "/keyspaces/shop/kv")["revision"] > last)
+        if keeps_running:
+            agent.process.send_signal(signal.SIGCONT)
+        else:
+            agent.kill()
+            agent = Agent(cluster, folder, ALL).start()
+        wait_for("the refusal", lambda: any("'shop'" in line and "another history" in line for line in agent.log().splitlines()))
+        agent.kill()
+
+    for keeps_running in False, True:
+        with Cluster(1) as cluster:
+            lose_a_write(cluster, keeps_running)
 
 
 def test_an_encrypted_backup_gets_no_plaintext():

@@ -423,6 +423,8 @@ class KeyspacesRun {
     const auto is_settled = [this] { return cluster_.converged() && keyspaces_->settled(); };
     if (!repeat_until(is_settled, [this] { rebuild_lost(); }))
       return fail("liveness: every move ends", describe());
+    // A full lane drops the response to a forwarded call, and the checks below do not retry.
+    cluster_.network.faults.lane_bytes_max = NetworkFaults().lane_bytes_max;
     cluster_.run_for(2 * node::HostFeeder::kPollMs * kMs);
     catalog_ = keyspaces_->catalog();
     for (const node::Keyspace& keyspace : catalog_->keyspaces) check_serves(keyspace);

@@ -51,7 +51,6 @@ client::Result<Side> open_default(const Side& side) {
 // The revocations of cluster users travel with `default`, whose mirror may be behind.
 Failure catch_up_users(Side& from, Side& to) {
   if (!has_cluster_root(from) || !has_cluster_root(to)) return std::nullopt;
-  if (Failure failed = check_permission(from)) return failed;
   client::Result<Side> source = open_default(from);
   client::Result<Side> target = source ? open_default(to) : source.error();
   Failure failed = !target ? target.error() : Failure();
@@ -64,6 +63,7 @@ Failure catch_up_users(Side& from, Side& to) {
 Failure switch_kvstore(Side& from, Side& to, const Log& log) {
   if (from.status().is_primary()) {
     Failure failed = check_permission(to);
+    if (!failed) failed = check_permission(from);
     if (const auto step = kv::update_step(from.status(), to.status()); step && !failed)
       failed = to.take(*step);
     if (!failed) failed = catch_up_users(from, to);

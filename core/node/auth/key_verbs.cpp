@@ -66,9 +66,11 @@ Result<Document> key_create(VerbCall* call) {
                  ttl_ms == 0 ? 0 : inputs.now_ms + ttl_ms,
                  label,
                  maker_of_new_key(*call)};
-  const User* maker = call->rules.user(maker_of(key));
-  if (maker != nullptr && kv::auth::is_cluster_id(maker->number))
-    key.maker_epoch = maker->key_epoch;
+  if (kv::auth::is_cluster_id(maker_of(key))) {
+    const User* maker = call->rules.user(maker_of(key));
+    if (maker != nullptr) key.maker_epoch = maker->key_epoch;
+    if (maker == nullptr) key.maker = 0;  // the caller's key has outlived its maker
+  }
   call->put(key);
   Document out = key_document(call->rules, key);
   out["key"] = inputs.key_text;

@@ -125,7 +125,8 @@ Result<Document> user_put(VerbCall* call) {
   if (hash && old != nullptr) user.end_sessions();
   if (hash && old != nullptr && !old->password_hash.empty() && !keeps_keys &&
       !call->inputs.is_keyspace && call->inputs.feature_level >= kv::kIdentityLevel)
-    user.key_epoch++;
+    // A restore takes the epoch back, but not that of the keys in other keyspaces.
+    user.key_epoch = std::max(user.key_epoch + 1, call->inputs.now_ms);
   if (roles) user.roles.clear();
   for (const std::string& role_name : roles.value_or(std::vector<std::string>())) {
     const Role* role = call->rules.role(role_name);

@@ -16,7 +16,7 @@
 #include "data_dir/durable_file.hpp"
 #include "data_dir/layout.hpp"
 #include "data_dir/restore_plan.hpp"
-#include "kv/auth/records.hpp"
+#include "kv/auth/rules.hpp"
 #include "kv/mirror/state.hpp"
 #include "kv/records/catalog_record.hpp"
 #include "kv/records/renewal_table.hpp"
@@ -204,25 +204,41 @@ bool is_omitted(const RestoreFile& file, const wire::SnapshotPair& pair) {
   return file.drops_users && pair.key.starts_with(kv::auth::kPrefix);
 }
 
-std::string with_first_password(const wire::SnapshotPair& pair, Bytes hash) {
-  Result<kv::auth::User> user = kv::auth::decode_user(pair.key, pair.value);
-  if (!user || user->name != kv::auth::kRootName || !user->password_hash.empty())
-    return std::string(pair.value);
-  user->password_hash = hash;
-  return kv::auth::encode(*user).second;
+// Makes the state of a unified keyspace that of `default`.  Its root has logged in as a cluster
+// user, and so needs a password.  The replayed changes may be the ones that unify it.
+Status leave_cluster(plugin::StateStore* state, const std::string& root_password_hash) {
+  Result<std::unique_ptr<kv::View>> view = state->open_view();
+  if (!view) return view.status();
+  const Result<kv::auth::RulesPtr> rules = kv::auth::Rules::load(view->get());
+  if (!rules || !(*rules)->is_unified()) return rules.status();
+  const Result<kv::AppliedMark> mark = (*view)->applied();
+  if (!mark) return mark.status();
+  std::vector<kv::WriteOp> ops;
+  const auto put = [&ops](const auto& record) {
+    auto [key, value] = kv::auth::encode(record);
+    ops.push_back({kv::WriteOp::Kind::kPut, kv::kTableSystem, std::move(key), std::move(value)});
+  };
+  kv::auth::Settings settings = (*rules)->settings();
+  settings.scope = kv::auth::Scope::kSeparate;  // a later restore must not revive the password
+  put(settings);
+  if (const kv::auth::User* old = (*rules)->user(kv::auth::kRootName)) {
+    kv::auth::User root = *old;
+    if (root.password_hash.empty()) root.password_hash = root_password_hash;
+    put(root);
+  }
+  if (Status s = state->write(ops, *mark); !s.ok()) return s;
+  return state->sync().status();
 }
 
 // Writes the pairs to the plugin. Draws a new session secret. Raises the revision, unless changes
 // must be replayed first.
 Status put_renewed(plugin::Restore* restore, const RestoreFile& file,
-                   std::span<const wire::SnapshotPair> pairs, Bytes root_password_hash = {}) {
+                   std::span<const wire::SnapshotPair> pairs) {
   const uint64_t revision = file.changes ? file.header.revision : file.revision;
   std::vector<wire::SnapshotPair> changed(pairs.begin(), pairs.end());
   std::erase_if(changed, [&](const wire::SnapshotPair& pair) { return is_omitted(file, pair); });
   std::list<std::string> values;
   for (wire::SnapshotPair& pair : changed) {
-    if (pair.table == kv::kTableSystem && pair.key.starts_with(kv::auth::kUserPrefix))
-      pair.value = values.emplace_back(with_first_password(pair, root_password_hash));
     const bool is_machine = pair.key == kv::kMachineKey;
     if (pair.table != kv::kTableSystem || (!is_machine && pair.key != kv::auth::kSettingsKey))
       continue;
@@ -240,16 +256,12 @@ Status put_renewed(plugin::Restore* restore, const RestoreFile& file,
 // The system records of a snapshot that a restore needs at its end.  Empty: it has none.
 struct SavedRecords {
   std::string machine, mirror, lineage;
-  bool is_unified = false;  // its record precedes those of the users
 
   void take(const wire::SnapshotPair& pair) {
     if (pair.table != kv::kTableSystem) return;
     if (pair.key == kv::kMachineKey) machine = pair.value;
     if (pair.key == kv::kMirrorKey) mirror = pair.value;
     if (pair.key == kv::kLineageKey) lineage = pair.value;
-    if (pair.key != kv::auth::kSettingsKey) return;
-    const Result<kv::auth::Settings> settings = kv::auth::decode_settings(pair.value);
-    is_unified = settings && settings->scope == kv::auth::Scope::kUnified;
   }
 };
 
@@ -481,8 +493,7 @@ Status restore_state(const RestoreFile& file, plugin::StateStore* state,
   SavedRecords saved;
   wire::SnapshotFileReader reader([&](std::span<const wire::SnapshotPair> pairs) {
     for (const wire::SnapshotPair& pair : pairs) saved.take(pair);
-    return put_renewed(&*restore, file, pairs,
-                       saved.is_unified ? Bytes(file.root_password_hash) : Bytes());
+    return put_renewed(&*restore, file, pairs);
   });
   if (Status s = read_file(file, /*whole=*/true, &reader); !s.ok()) return s;
   if (reader.fingerprint() != file.fingerprint) {
@@ -528,6 +539,9 @@ Status restore_cluster(const std::string& data_dir, const RestoreFile& file, con
       restored_catalog(file.keyspaces, data_dir, cluster, voters, self.name);
   if (!catalog) return with_path(file, catalog.status());
   if (Status s = restore_state(file, state, voters, *catalog); !s.ok()) return s;
+  if (file.root_password_hash) {
+    if (Status s = leave_cluster(state, *file.root_password_hash); !s.ok()) return s;
+  }
   if (Status s = restore_log(state, log); !s.ok()) return s;
   identity->cluster = cluster;
   identity->restored_file = file.fingerprint;

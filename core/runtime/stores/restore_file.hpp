@@ -70,8 +70,8 @@ struct RestoreFile {
   };
   std::optional<Changes> changes;
   bool drops_users = false;  // omit the access rules; for `backup verify --restore`
-  // For a keyspace that becomes a cluster, if its root has logged in as a cluster user.
-  std::string root_password_hash;
+  // Set if the file becomes `default`.  The root of a unified keyspace gets it, if it has none.
+  std::optional<std::string> root_password_hash;
   std::optional<raft::Configuration> voters;  // from save_restore_voters()
   RestoreCheck may_continue = always_continue;
   SnapshotSource source;               // if set, `path` is only a name

@@ -288,7 +288,7 @@ Failure Agent::tick_on_primary(const client::TxnResult& current) {
   }
   if (Failure fatal = monitor_.fatal_error()) return fatal;
   if (writers_) {
-    if (home_) mark_time(home_revision);  // not earlier, because the history check accepts any mark
+    if (home_) mark_time(home_revision);  // not earlier, because a mark hides a lost mark
     writers_->recorder.check_progress(current.revision);
     return std::nullopt;
   }
@@ -382,9 +382,7 @@ client::Result<uint64_t> Agent::resume_revision(Session& session, const Catalog&
   }
   const size_t server = start_attempts_++;
   client::Result<History> changes = History::kUnknown;
-  if (stored != 0)
-    changes =
-        compare_history(session, server, std::ranges::max(catalog.changes, {}, &ChangeFile::last));
+  if (stored != 0) changes = compare_history(session, server, catalog);
   if (!changes) return changes.error();
   if (*changes == History::kOther) return other_history(destination_, session.cluster, stored);
   const auto all = base > stored ? compare_history(session, server, catalog.bases.back()) : changes;

@@ -1,6 +1,10 @@
 #include "backup/agent/history_check.hpp"
 
+#include <set>
+
 #include <fmt/format.h>
+
+#include "backup/store.hpp"
 
 namespace kvstore::backup {
 namespace {
@@ -49,13 +53,36 @@ client::Result<uint64_t> latest_time(const Session& session, size_t server, uint
   return end.error();
 }
 
+// Returns the revision and the time of the last stored change.  A file that cannot be read hides
+// it.
+std::optional<ChangeFile> read_newest_change(const Session& session, const Catalog& catalog) {
+  std::optional<ChangeFile> newest;
+  const auto take = [&newest](const Change& change) {
+    newest = {change.revision, change.revision, change.origin.time_ms};
+    return Status();
+  };
+  std::set<uint64_t> sizes;  // an idle keyspace has thousands of empty files, in a few sizes
+  for (auto file = catalog.changes.rbegin(); file != catalog.changes.rend() && !newest; ++file) {
+    if (!sizes.insert(file->bytes).second) continue;
+    if (!read_changes(*session.destination, catalog, *file, session.options.key, take).ok())
+      return std::nullopt;
+  }
+  return newest;
+}
+
 }  // namespace
 
 client::Result<History> compare_history(const Session& session, size_t server,
-                                        const ChangeFile& file) {
+                                        const ChangeFile& file,
+                                        FunctionRef<std::optional<ChangeFile>()> newest_change) {
   auto time_ms = latest_time(session, server, file.last, file.last);
   // A file may end with a mark, which has no time here.  Then none of its changes is later.
   if (time_ms && *time_ms == kNoChanges) {
+    if (const std::optional<ChangeFile> change = newest_change()) {
+      const auto its_ms = latest_time(session, server, change->last, change->last);
+      if (!its_ms) return its_ms.error();
+      if (*its_ms != 0 && *its_ms != change->time_ms) return History::kOther;
+    }
     time_ms =
         file.first < file.last ? latest_time(session, server, file.first, file.last) : time_ms;
     if (!time_ms) return time_ms.error();
@@ -67,6 +94,12 @@ client::Result<History> compare_history(const Session& session, size_t server,
   if (!time_ms) return time_ms.error();
   if (*time_ms == 0) return History::kUnknown;
   return *time_ms == file.time_ms ? History::kSame : History::kOther;
+}
+
+client::Result<History> compare_history(const Session& session, size_t server,
+                                        const Catalog& catalog) {
+  return compare_history(session, server, std::ranges::max(catalog.changes, {}, &ChangeFile::last),
+                         [&] { return read_newest_change(session, catalog); });
 }
 
 client::Result<History> compare_history(const Session& session, size_t server,

@@ -15,9 +15,14 @@ enum class History {
 };
 
 // Compares the revisions of `file`, which need not be stored, with its time.  `server` is the
-// argument of Session::connect().
+// argument of Session::connect().  A mark has no time and fits every history, so the newest
+// recorded change decides if the cluster has a mark at the end of `file`.
 client::Result<History> compare_history(const Session& session, size_t server,
-                                        const ChangeFile& file);
+                                        const ChangeFile& file,
+                                        FunctionRef<std::optional<ChangeFile>()> newest_change);
+// Compares the last change file, which must exist.
+client::Result<History> compare_history(const Session& session, size_t server,
+                                        const Catalog& catalog);
 // The time of a base is from another clock than those of revisions, so the result is never kOther.
 client::Result<History> compare_history(const Session& session, size_t server,
                                         const BaseFile& base);

@@ -134,10 +134,11 @@ void Recorder::run_watches() {
 
 Recorder::Failure Recorder::check_history(size_t server, client::Client& reader) {
   Lock lock(mutex_);
-  const std::optional<ChangeFile> last_seen = last_seen_;
+  const std::optional<ChangeFile> last_seen = last_seen_, last_change = last_change_;
   lock.unlock();
   if (!last_seen) return std::nullopt;
-  const client::Result<History> history = compare_history(session_, server, *last_seen);
+  const client::Result<History> history =
+      compare_history(session_, server, *last_seen, [&] { return last_change; });
   if (!history) return history.error();
   if (*history == History::kSame) return std::nullopt;
   if (*history == History::kUnknown) return skip_gap(reader, kCompacted);
@@ -183,7 +184,8 @@ Recorder::Failure Recorder::record(client::Client& reader, const client::Change&
   {
     const Lock lock(mutex_);
     is_recording_ = true;
-    if (change.time_ms != 0) last_seen_ = {change.revision, change.revision, change.time_ms};
+    if (change.time_ms != 0)
+      last_seen_ = last_change_ = {change.revision, change.revision, change.time_ms};
   }
   const client::Item& item = change.item;
   const uint64_t time_ms = change.time_ms != 0 ? change.time_ms : tools::unix_time_ms();
@@ -265,7 +267,7 @@ Recorder::Failure Recorder::skip_gap(client::Client& reader, const std::string& 
   session_.require_base(revision);
   session_.record_delay.end();  // an idle cluster may not cause another file for a long time
   lock.lock();
-  last_seen_.reset();
+  last_seen_ = last_change_ = std::nullopt;
   first_ = revision + 1;
   discard_file();
   return std::nullopt;

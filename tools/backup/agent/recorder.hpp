@@ -79,24 +79,25 @@ class Recorder {
 
   std::mutex mutex_;
   std::condition_variable changed_;
-  std::unique_ptr<ChangeWriter> writer_;  // the open file; null while it has no changes
-  uint64_t first_;                        // its first revision
-  uint64_t position_;                     // it is complete up to this revision
-  uint64_t time_ms_ = 0;                  // the latest time in it; 0: it has none
-  uint64_t mark_time_ms_ = 0;             // of a mark that no change has followed; 0: none
-  std::optional<ChangeFile> mark_;        // waits for the revisions before it
-  std::optional<ChangeFile> last_seen_;   // the newest change or mark, and its time
-  bool is_in_revision_ = false;           // it has a part of the revision after position_
-  bool is_urgent_ = false;                // it must be stored now, even without changes
-  bool must_close_ = false;               // the watch thread closes it at the end of the revision
-  std::optional<ClosedFile> closed_;      // waits for the upload thread
-  uint64_t closed_revision_ = 0;          // the end of the last file that was closed
-  uint64_t rules_file_end_ = 0;           // the end of the event of the last begin_rules_file()
-  client::CancelToken watch_cancel_;      // ends the current watch
-  bool is_recording_ = false;             // the watch thread is busy with a change
-  bool is_uploading_ = false;             // a closed file has not been stored yet
-  bool is_flushing_ = false;              // flush() waits for position_
-  uint64_t awaited_revision_ = 0;         // see check_progress(); 0: none
+  std::unique_ptr<ChangeWriter> writer_;   // the open file; null while it has no changes
+  uint64_t first_;                         // its first revision
+  uint64_t position_;                      // it is complete up to this revision
+  uint64_t time_ms_ = 0;                   // the latest time in it; 0: it has none
+  uint64_t mark_time_ms_ = 0;              // of a mark that no change has followed; 0: none
+  std::optional<ChangeFile> mark_;         // waits for the revisions before it
+  std::optional<ChangeFile> last_seen_;    // the newest change or mark, and its time
+  std::optional<ChangeFile> last_change_;  // likewise, but never a mark
+  bool is_in_revision_ = false;            // it has a part of the revision after position_
+  bool is_urgent_ = false;                 // it must be stored now, even without changes
+  bool must_close_ = false;                // the watch thread closes it at the end of the revision
+  std::optional<ClosedFile> closed_;       // waits for the upload thread
+  uint64_t closed_revision_ = 0;           // the end of the last file that was closed
+  uint64_t rules_file_end_ = 0;            // the end of the event of the last begin_rules_file()
+  client::CancelToken watch_cancel_;       // ends the current watch
+  bool is_recording_ = false;              // the watch thread is busy with a change
+  bool is_uploading_ = false;              // a closed file has not been stored yet
+  bool is_flushing_ = false;               // flush() waits for position_
+  uint64_t awaited_revision_ = 0;          // see check_progress(); 0: none
   Clock::time_point awaited_since_;
 
   std::thread watch_thread_, upload_thread_;
