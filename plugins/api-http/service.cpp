@@ -84,7 +84,11 @@ bool is_half_used(const ConcurrencyLimit& slots) {
 // Only the engine knows users, so each credential has a share. Returns 0 without one.
 uint64_t client_of(const Request& request) {
   std::string_view name = request.header("Authorization");
-  name.remove_prefix(name.find_last_of(" \t") + 1);  // the scheme has many spellings
+  // The token of an issuer is long, and ends with its signature.
+  constexpr size_t kTailBytes = 96;
+  name.remove_prefix(name.size() - std::min(name.size(), kTailBytes));
+  for (const char blank : {' ', '\t'})  // the scheme has many spellings
+    name.remove_prefix(name.rfind(blank) + 1);
   if (name.empty()) name = request.principal;
   return name.empty() ? 0 : std::hash<std::string_view>()(name);
 }
