@@ -83,7 +83,8 @@ def test_running_agent():
         values = []
         with Agent(cluster, store.remote, env=store.env, changes="300ms") as agent:
             agent.destination = store.folder
-            agent.wait_log("stored a base")
+            # It follows the first listing, which must not get a fault in both of its attempts.
+            agent.wait_until("the owner's marker", lambda: list(store.folder.glob("*/*.owner")))
             for fault in FAULTS:
                 for number in range(1, 14):  # an upload has 13 requests
                     store.fail(lambda n, *_, chosen=number, fault=fault: n == chosen and fault)
@@ -93,6 +94,17 @@ def test_running_agent():
         equal([change.value for change in recorded(agent)], values)
         assert "gap" not in agent.log(), agent.log()
         check_complete(agent)
+
+
+def test_uploads_resume_after_a_listing_has_missed_the_bucket():
+    with Cluster(settings=CALM | LIGHT) as cluster, Store(cluster.dir / "bucket") as store:
+        # One listing follows the first base.  The next one is due in 30 ticks.
+        with Agent(cluster, store.remote, env=store.env, changes="2s") as agent:
+            agent.destination = store.folder
+            store.fail(lambda _, method, __: method == "GET" and "stored a base" in agent.log() and 404)
+            agent.wait_log("have disappeared")
+            store.fail(lambda *_: None)
+            agent.wait_saved(put(cluster[0], "k", "v"))
 
 
 def test_agent_from_start_to_stop():

@@ -71,6 +71,7 @@ class IdentityRun {
   };
   struct Open {
     std::string refusal;  // the invariant that a success would violate; empty: none
+    bool needs_role;      // it may get one while the request waits
     SimNode* replica;
     auth::Caller caller;
     WritePtr write;
@@ -275,13 +276,9 @@ class IdentityRun {
   }
 
   std::string refusal_of(uint64_t group, const Credential& credential) const {
-    const uint64_t user = credential.caller.user;
     if (group == separate_group_) return "a separate keyspace admits no cluster user";
     if (!credentials_.front().is_revoked) return "";  // auth may still be off
-    if (credential.is_revoked) return "a revoked credential works in no keyspace";
-    return wide_users_.contains(user) || grants_.contains({group, user})
-               ? ""
-               : "a new user inherits nothing";
+    return credential.is_revoked ? "a revoked credential works in no keyspace" : "";
   }
 
   WritePtr send(uint64_t group, size_t i, const Credential& credential, bool writes) {
@@ -290,7 +287,8 @@ class IdentityRun {
     if (credential.caller.user != 0)
       replicas.caller.user = auth::cluster_id_of(*home_, credential.caller.user);
     ++result_.operations;
-    open_.push_back({refusal_of(group, credential), &replicas[i], replicas.caller,
+    open_.push_back({refusal_of(group, credential), credentials_.front().is_revoked, &replicas[i],
+                     replicas.caller,
                      writes ? replicas.put(i, "k", credential.name, 2 * kCallMs) : nullptr,
                      writes ? nullptr : replicas.get(i, "k", 2 * kCallMs)});
     return open_.back().write;
@@ -307,10 +305,12 @@ class IdentityRun {
     }
     if (!is_served) return true;
     ++result_.acknowledged;
-    if (!open.refusal.empty())
-      fail(open.refusal,
-           fmt::format("user {} in group {} on {}", auth::number_in_default(open.caller.user),
-                       open.replica->group(), open.replica->name()));
+    const uint64_t user = auth::number_in_default(open.caller.user), group = open.replica->group();
+    const std::string what =
+        fmt::format("user {} in group {} on {}", user, group, open.replica->name());
+    if (!open.refusal.empty()) fail(open.refusal, what);
+    if (open.needs_role && !wide_users_.contains(user) && !grants_.contains({group, user}))
+      fail("a new user inherits nothing", what);
     return true;
   }
 

@@ -297,9 +297,12 @@ Result<bool> Rclone::writes_atomically() {
 
 // rclone sends a checksum, which Object Lock demands, only if its source is a file.
 Status Rclone::write(const std::string& path, const ScratchFile& file) {
-  return run(path,
-             {"copyto", "--copy-links", "--no-check-dest", "--", "/proc/self/fd/0", root_ + path},
-             &file, kIgnoreOutput);
+  Status status = run(
+      path, {"copyto", "--copy-links", "--no-check-dest", "--", "/proc/self/fd/0", root_ + path},
+      &file, kIgnoreOutput);
+  // If the last listing was wrong, every upload fails for lack of the right to create the bucket.
+  if (!status.ok() && !has_bucket_) static_cast<void>(list());
+  return status;
 }
 
 Status Rclone::rename(const std::string& from, const std::string& to, uint64_t bytes) {
