@@ -1,10 +1,11 @@
 # Compiler settings and the helpers that every folder's CMakeLists.txt uses.
 include_guard(GLOBAL)
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
-set(CMAKE_C_STANDARD 11)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF) # there are none, and the scan would disable unity builds
+set(CMAKE_C_STANDARD 23)
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
@@ -23,6 +24,11 @@ if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
   add_compile_options(-fsigned-char)
 endif()
 
+# In Debian 12's Poco, templates that nothing here uses confuse their format() with std::format().
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 15)
+  add_compile_options($<$<COMPILE_LANGUAGE:CXX>:-Wno-template-body>)
+endif()
+
 if(KVS_PORTABLE) # links again when the library changes
   link_libraries($<BUILD_INTERFACE:${KVS_PORTABLE}/lib/libkvs_glibc.a>)
 endif()
@@ -33,6 +39,10 @@ if(POLICY CMP0167) # Boost's headers alone suffice, and only CMake's own module 
   cmake_policy(SET CMP0167 OLD)
 endif()
 find_package(Boost 1.74 REQUIRED)
+find_package(SQLite3 REQUIRED)
+if(NOT TARGET SQLite3::SQLite3) # the name in Debian's CMake
+  add_library(SQLite3::SQLite3 ALIAS SQLite::SQLite3)
+endif()
 
 # Programs do not contain the path of the checkout, so that all checkouts share cached objects.
 add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}=.)

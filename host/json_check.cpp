@@ -7,6 +7,17 @@
 #include <kvstore/sdk/text/json.hpp>
 #include <kvstore/sdk/text/json_input.hpp>
 
+// valijson's wrappers do not convert to JSON.  Left to find that out, nlohmann_json calls std::begin
+// on them before their iterators are defined, which libstdc++ 15 and later reject.
+namespace valijson::adapters {
+class NlohmannJsonArray;
+class NlohmannJsonObject;
+}  // namespace valijson::adapters
+template <>
+struct nlohmann::adl_serializer<valijson::adapters::NlohmannJsonArray> {};
+template <>
+struct nlohmann::adl_serializer<valijson::adapters::NlohmannJsonObject> {};
+
 #include <valijson/adapters/nlohmann_json_adapter.hpp>
 #include <valijson/schema.hpp>
 #include <valijson/schema_parser.hpp>

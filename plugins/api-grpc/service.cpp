@@ -5,11 +5,12 @@
 namespace kvstore::grpc {
 
 Service::Service(const api::Setup& setup, const Options& own_options, Router methods)
-    : Context(setup, own_options, &router_, &metrics_),
+    : Context(setup, own_options, &metrics_),
       router_(options.monitoring_only ? Router() : std::move(methods)),
       metrics_(host, router_, setup.name),
       memory_gauge_(host, "kvstore_grpc_memory_bytes", "Memory used by calls and their messages.",
                     setup.name, "", options.max_memory_bytes) {
+  router = &router_;
   if (options.etcd_metrics && !options.monitoring_only)
     etcd_metrics = &etcd_metrics_.emplace(host, router_, setup.name, options);
   if (options.etcd_metrics) etcd_health = &etcd_health_.emplace(host, setup.name);

@@ -80,11 +80,9 @@ class Linters:
         # Folders are checked apart, because modules in different folders may have the same name.
         for number, group in enumerate(groups(self.without_tests(files), lambda f: f.parent).values()):
             # mypy does not search beside a script whose name lacks ".py".
-            mypy = ["env", f"MYPYPATH={group[0].parent}", "/usr/bin/mypy"]
-            if group[0].with_name("py.typed").exists():  # a library, with its own dependencies
-                mypy = [str(tools.python()), "-m", "mypy"]
-            yield Job("mypy", [*mypy, "--config-file", HERE / "mypy.ini",
-                               f"--cache-dir={self.scratch}/mypy{number}", *group], self.root)
+            yield Job("mypy", [tools.python(), "-m", "mypy", "--config-file", HERE / "mypy.ini",
+                               f"--cache-dir={self.scratch}/mypy{number}", *group],
+                      self.root, {} if group[0].with_name("py.typed").exists() else {"MYPYPATH": str(group[0].parent)})
 
     def javascript(self) -> Iterator[Job]:
         if not (files := self.with_suffix(".js", ".mjs", ".cjs", ".ts", ".mts", ".cts")):

@@ -13,10 +13,11 @@ TOOLS = ROOT / "build-lint"
 
 CLANG_FORMAT = "14.0.6"  # each version formats differently
 RUFF = "0.17.8"
-# For bindings/python: what it imports, and a mypy that understands them.
+# What the client libraries need.  Debian has older releases.
+PYTHON, NODE = "python3.15", 26
 HTTPTOOLS = "httptools==0.9.0"
 PYTHON_PACKAGES = [HTTPTOOLS, "pytest==9.2.0", "mypy==2.5.0"]
-GO = "go1.26.8"
+GO = "go1.27.5"
 STATICCHECK = "v0.8.2"
 
 Command = Sequence[str | Path]
@@ -58,16 +59,26 @@ def installed(name: str, version: str, install: Callable[[Path], object]) -> Pat
     return folder
 
 
-def virtual_environment(name: str, packages: list[str]) -> Path:
+def has_python() -> bool:
+    return bool(shutil.which(PYTHON))
+
+
+def has_node() -> bool:
+    return bool(shutil.which("npm")) and int(output_of(["node", "-p", "parseInt(process.versions.node)"], HERE)) >= NODE
+
+
+def virtual_environment(name: str, packages: list[str], interpreter: str = PYTHON) -> Path:
     def install(folder: Path) -> None:
-        output_of(["/usr/bin/python3", "-m", "venv", folder], folder)
+        if not shutil.which(interpreter):
+            raise LintError(f"{interpreter} is missing: install it from python.org")
+        output_of([interpreter, "-m", "venv", folder], folder)
         output_of([folder / "bin/python", "-m", "pip", "install", *packages], folder)
 
-    return installed(name, " ".join(packages), install)
+    return installed(name, " ".join([interpreter, *packages]), install)
 
 
 def clang_format() -> Path:
-    return virtual_environment("clang-format", [f"clang-format=={CLANG_FORMAT}"]) / "bin/clang-format"
+    return virtual_environment("clang-format", [f"clang-format=={CLANG_FORMAT}"], sys.executable) / "bin/clang-format"
 
 
 def ruff() -> Path:
@@ -80,6 +91,8 @@ def python() -> Path:
 
 def node_modules() -> Path:
     def install(folder: Path) -> None:
+        if not has_node():
+            raise LintError(f"Node.js {NODE} is missing: install it from nodejs.org")
         for name in ("package.json", "package-lock.json"):
             shutil.copy(HERE / name, folder)
         output_of(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"], folder)

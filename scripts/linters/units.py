@@ -68,7 +68,7 @@ def built_sources(build: Path) -> Iterator[tuple[Path, Target]]:
 
 
 def alone(root: Path, file: Path) -> Target:
-    suffix, standard = (".c", "c11") if file.suffix in (".c", ".h") else (".cpp", "c++20")
+    suffix, standard = (".c", "c23") if file.suffix in (".c", ".h") else (".cpp", "c++23")
     return Target(str(file), suffix,
                   (f"-std={standard}", *(f"-I{root / folder}" for folder in PUBLIC_INCLUDES)))
 

@@ -14,7 +14,7 @@ int kvs_abi_${name}_${language} = 1;
 endforeach()
 add_library(abi_headers_alone OBJECT ${alone})
 target_link_libraries(abi_headers_alone PRIVATE kvstore::abi)
-set_target_properties(abi_headers_alone PROPERTIES UNITY_BUILD OFF)
+set_target_properties(abi_headers_alone PROPERTIES UNITY_BUILD OFF C_STANDARD 11 CXX_STANDARD 20)
 kvs_warnings(abi_headers_alone)
 
 # Checks that C and C++ agree on the layout and that it matches layout.golden.

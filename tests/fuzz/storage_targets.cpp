@@ -144,8 +144,8 @@ void seed_data_dir_file(Seeds* out) {
     out->push_back(std::string(1, '\0') + "kvstore-storage 1\nengine leveldb\ninterface " +
                    interface + "\nformat 1\n");
   }
-  *out->insert(out->end(), "\1leveldb-000003\n");
-  *out->insert(out->end(), "\1leveldb-000004");
+  out->push_back("\1leveldb-000003\n");
+  out->push_back("\1leveldb-000004");
 }
 
 constexpr Target kTargets[] = {

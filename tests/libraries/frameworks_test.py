@@ -5,10 +5,10 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import TIMEOUT, Cluster, Program, equal, free_port, wait_for
-from languages import BINDINGS, build, environment, run, tools, tsc
+from languages import BINDINGS, build, environment, needs, run, tools, tsc
 
-PACKAGES = ["gevent==26.9.0", "gunicorn[gevent]==27.0.1", "uvicorn==0.58.0", "anyio==4.17.0"]
-JEST = "jest@29.7.0"
+PACKAGES = ["gevent==26.9.0", "gunicorn[gevent]==27.0.1", "uvicorn==0.59.0", "anyio==4.17.0"]
+JEST = "jest@30.5.2"
 
 APPLICATION = """
 import asyncio, kvstore
@@ -33,6 +33,7 @@ async def asgi(scope, receive, send):
 
 def python(cluster):
     """Returns the interpreter, and the arguments that start it as a client of the cluster."""
+    needs("python")
     variables = environment(SERVER=f"localhost:{cluster[0].http_port}") | {"PYTHONPATH": f"{BINDINGS}/python"}
     folder = tools.virtual_environment("frameworks", [tools.HTTPTOOLS, *PACKAGES])
     return folder / "bin/python", {"cwd": cluster.dir, "env": variables}
@@ -109,6 +110,7 @@ anyio.run(main)
 
 
 def test_commonjs_and_jest():
+    needs("javascript")
     jest = tools.installed("jest", JEST, lambda folder: run(
         folder, "npm", "install", "--prefix=.", "--ignore-scripts", "--no-audit", "--no-fund", JEST))
     with Cluster() as cluster:

@@ -24,6 +24,16 @@ def sources(language):
                   and not {"node_modules", "dist", "__pycache__"} & set(file.parts))
 
 
+def needs(*languages):
+    """Skips the test on a machine whose Python or Node.js is too old for the library."""
+    if "python" in languages and not tools.has_python():
+        print(f"skipped: needs {tools.PYTHON}")
+        sys.exit(77)
+    if {"typescript", "javascript"} & {*languages} and not tools.has_node():
+        print(f"skipped: needs Node.js {tools.NODE}")
+        sys.exit(77)
+
+
 @functools.cache
 def variables():
     """Returns what puts Go and the server on the PATH."""
@@ -45,6 +55,8 @@ def compile_typescript(folder, *arguments):
 
 
 def typescript_package():
+    needs("typescript")
+
     def build(folder):
         shutil.copytree(BINDINGS / "typescript", folder / "bindings/typescript", ignore=shutil.ignore_patterns("dist"))
         shutil.copy(ROOT / "package.json", folder)
@@ -58,6 +70,7 @@ def typescript_package():
 
 def build(language, text, folder):
     """Returns the command for a program with this text."""
+    needs(language)
     folder.mkdir()
     if language == "python":
         (folder / "main.py").write_text(text)

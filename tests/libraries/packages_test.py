@@ -11,12 +11,13 @@ from pathlib import Path
 
 from examples import code_in, for_node
 from harness import Cluster, equal
-from languages import BINDINGS, BUILD, ROOT, compile_typescript, run, sources
+from languages import BINDINGS, BUILD, ROOT, compile_typescript, needs, run, sources, tools
 
 from main import Linters
 
 
 def test_linters_and_type_checkers():
+    needs("python", "typescript")
     with tempfile.TemporaryDirectory() as scratch:
         linters = Linters(ROOT, BUILD, sources(""), Path(scratch))
         jobs = [*linters.python(), *linters.javascript(), *linters.go()]
@@ -27,6 +28,7 @@ def test_linters_and_type_checkers():
 @contextlib.contextmanager
 def projects(language, program, test):
     """Yields a repository, the README's installation, and two folders with its program and test."""
+    needs(language)
     with Cluster() as cluster:
         repository, readme = cluster.dir / "kvstore.git", f"bindings/{language}/README.md"
         for file in [*sources(language), ROOT / "package.json", ROOT / ".gitignore"]:
@@ -46,7 +48,7 @@ def test_python():
     with projects("python", "main.py", "main_test.py") as (repository, from_git, folders):
         from_package = f"pip wheel --no-deps {repository}/bindings/python; pip install ./*.whl"
         for folder, install in zip(folders, [from_git, from_package]):
-            run(folder, "/usr/bin/python3", "-m", "venv", "venv")
+            run(folder, tools.PYTHON, "-m", "venv", "venv")
             run(folder, "bash", "-ec", f". venv/bin/activate; {install}", PIP_NO_COMPILE="0")
             assert "Hello, World!" in run(folder, "venv/bin/python", "main.py")
         run(folder, "venv/bin/pip", "install", "--no-compile", "pytest")

@@ -37,8 +37,9 @@ def build(commit, *targets, optimised=True):
     """Returns the build directory."""
     folder = source(commit) / ("build" if optimised else "build-unoptimised")
     print(f"building {', '.join(targets)} of {commit} in {folder}", flush=True)
-    # The releases treat warnings as errors, and a newer compiler has new warnings.
+    # The releases need Debian's own compiler.  They treat warnings as errors, and Debian 13's has new ones.
     run("cmake", "--preset", "release", "-B", folder, "-DCMAKE_C_FLAGS=-w", "-DCMAKE_CXX_FLAGS=-w",
+        "-DCMAKE_C_COMPILER=/usr/bin/gcc", "-DCMAKE_CXX_COMPILER=/usr/bin/g++",
         *([] if optimised else ["-DCMAKE_BUILD_TYPE=None"]), cwd=source(commit))
     run("cmake", "--build", folder, "--target", *targets)
     return folder

@@ -49,7 +49,7 @@ class Attempts:
     _next_at = 0.0
     _verdict: KvstoreError | None = None  # final, unless an attempt in progress succeeds
 
-    def __init__(self, caller: "Caller", call: Call, scope: Scope, seeks_leader: bool = False) -> None:
+    def __init__(self, caller: Caller, call: Call, scope: Scope, seeks_leader: bool = False) -> None:
         self._caller, self._cluster, self._call, self._scope = caller, caller.cluster, call, scope
         self._seeks_leader = seeks_leader
         self._is_persistent = bool(scope.lane) and caller.has_succeeded

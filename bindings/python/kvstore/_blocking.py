@@ -7,9 +7,9 @@ import weakref
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterator
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager, suppress
 from functools import update_wrapper
-from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+from typing import Any, Concatenate, Self
 
-from ._blocks import F, needs_with
+from ._blocks import needs_with
 from ._client import AsyncClient, countdown
 from ._errors import KvstoreError
 from ._leases import AsyncLease
@@ -21,9 +21,6 @@ from ._types import Change, Item, Prefix, Value
 from ._view import AsyncView
 from ._watch import Watcher
 
-P = ParamSpec("P")
-T = TypeVar("T")
-W = TypeVar("W")
 
 
 class _Process:
@@ -35,7 +32,7 @@ class _Process:
         _open_clients[self.client] = self.runtime
         weakref.finalize(self, _close, self.client).atexit = False
 
-    def run(self, method: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def run[**P, T](self, method: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T:
         self.runtime.check()
         hooks = sys.get_asyncgen_hooks()
         if not hooks.firstiter:
@@ -46,7 +43,7 @@ class _Process:
         finally:
             sys.set_asyncgen_hooks(*hooks)
 
-    def iterate(self, items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
+    def iterate[T](self, items: AsyncGenerator[T]) -> Generator[T]:
         try:
             while True:
                 yield self.run(items.__anext__)
@@ -152,11 +149,11 @@ class View:
         return self._process.iterate(self._view.updates())
 
 
-class Watch(Generator[Change, None, None]):
+class Watch(Generator[Change]):
     """The changes of a watch.  Any thread may call `close()`, which ends the iteration."""
 
-    def __init__(self, client: "Client", keys: str | Prefix, start: int | None) -> None:
-        def changes() -> Generator[Change, None, None]:
+    def __init__(self, client: Client, keys: str | Prefix, start: int | None) -> None:
+        def changes() -> Generator[Change]:
             process = client._connect()
             caller = process.client._caller
             try:
@@ -189,16 +186,16 @@ class Watch(Generator[Change, None, None]):
         self.close()
 
 
-def _described_as(method: Callable[..., Any], wrapper: F) -> F:
+def _described_as[F: Callable[..., Any]](method: Callable[..., Any], wrapper: F) -> F:
     """Gives help() the text and the arguments of a method, but not its asynchronous result."""
     signature = inspect.signature(method).replace(return_annotation=inspect.Signature.empty)
     vars(update_wrapper(wrapper, method))["__signature__"] = signature
     return wrapper
 
 
-def _call(method: Callable[Concatenate[AsyncClient, P], Awaitable[T]], *, iterates: bool = False,
-          ) -> Callable[Concatenate["Client", P], T]:
-    def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
+def _call[**P, T](method: Callable[Concatenate[AsyncClient, P], Awaitable[T]], *, iterates: bool = False,
+                  ) -> Callable[Concatenate[Client, P], T]:
+    def call(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> T:
         process = self._connect()
         if iterates:
             return process.run(method, process.client, *args, **kwargs)
@@ -206,19 +203,19 @@ def _call(method: Callable[Concatenate[AsyncClient, P], Awaitable[T]], *, iterat
     return _described_as(method, call)
 
 
-def _iterator(method: Callable[Concatenate[AsyncClient, P], AsyncGenerator[T, None]],
-              ) -> Callable[Concatenate["Client", P], Iterator[T]]:
-    def iterate(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
+def _iterator[**P, T](method: Callable[Concatenate[AsyncClient, P], AsyncGenerator[T]],
+                      ) -> Callable[Concatenate[Client, P], Iterator[T]]:
+    def iterate(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
         process = self._connect()
         yield from process.iterate(method(process.client, *args, **kwargs))
     return _described_as(method, iterate)
 
 
-def _block(method: Callable[Concatenate[AsyncClient, P], AbstractAsyncContextManager[T]],
-           wrapper: Callable[[_Process, T], W],
-           ) -> Callable[Concatenate["Client", P], AbstractContextManager[W]]:
+def _block[**P, T, W](method: Callable[Concatenate[AsyncClient, P], AbstractAsyncContextManager[T]],
+                      wrapper: Callable[[_Process, T], W],
+                      ) -> Callable[Concatenate[Client, P], AbstractContextManager[W]]:
     @contextmanager
-    def block(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Iterator[W]:
+    def block(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> Iterator[W]:
         process = self._connect()
         manager = method(process.client, *args, **kwargs)
         entered = process.run(manager.__aenter__)

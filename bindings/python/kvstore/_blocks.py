@@ -2,9 +2,7 @@
 import warnings
 from collections.abc import Callable
 from functools import wraps
-from typing import Any, TypeVar, cast
-
-F = TypeVar("F", bound=Callable[..., Any])
+from typing import Any, cast
 
 
 class _Block:
@@ -41,5 +39,5 @@ class _Block:
             warnings.warn(self._advice, RuntimeWarning, stacklevel=2)
 
 
-def needs_with(method: F) -> F:
+def needs_with[F: Callable[..., Any]](method: F) -> F:
     return cast(F, wraps(method)(lambda *args, **kwargs: _Block(method(*args, **kwargs), method.__name__)))

@@ -96,7 +96,7 @@ class AsyncClient(Options):
             conflicts += 1
 
     async def list(self, prefix: str | Prefix = "", *, revision: int | None = None, keys_only: bool = False,
-                   reverse: bool = False, timeout: float | None = None) -> AsyncGenerator[Item, None]:
+                   reverse: bool = False, timeout: float | None = None) -> AsyncGenerator[Item]:
         """Yields the items with a prefix in the order of their keys, all from one revision."""
         query = {"prefix": _text(prefix), "revision": revision, "keys_only": _flag(keys_only),
                  "reverse": _flag(reverse)}
@@ -142,11 +142,11 @@ class AsyncClient(Options):
         return item_of(await self._caller.run(call, self._caller.scope_of(timeout)))
 
     def download(self, key: str, *, revision: int | None = None,
-                 timeout: float | None = None) -> AsyncGenerator[bytes, None]:
+                 timeout: float | None = None) -> AsyncGenerator[bytes]:
         """Yields a value in pieces.  A missing key raises `KvstoreError` with the code "not_found"."""
         return self._reads(timeout).download(key, self._read | {"revision": revision})
 
-    async def history(self, keys: str | Prefix, *, timeout: float | None = None) -> AsyncGenerator[Change, None]:
+    async def history(self, keys: str | Prefix, *, timeout: float | None = None) -> AsyncGenerator[Change]:
         """Yields the retained changes of a key or a prefix, newest first."""
         replaced = None
         reads = self._reads(timeout)
@@ -160,14 +160,14 @@ class AsyncClient(Options):
                 replaced = event["revision"]
 
     def watch(self, keys: str | Prefix, *,
-              from_revision: int | None = None) -> AsyncGenerator[Change, None]:
+              from_revision: int | None = None) -> AsyncGenerator[Change]:
         """Yields each change of a key or a prefix once and in order, also across outages.
 
         By default it starts when the iteration does.  Raises `CompactedError` if changes are gone.
         """
         return Watcher(self._caller, self._caller.scope, keys).changes(from_revision)
 
-    async def open_watch(self, keys: str | Prefix, *, timeout: float | None = None) -> AsyncGenerator[Change, None]:
+    async def open_watch(self, keys: str | Prefix, *, timeout: float | None = None) -> AsyncGenerator[Change]:
         """Like `watch()`, but it starts now: it has every change after this call."""
         return self.watch(keys, from_revision=await self._reads(timeout).revision() + 1)
 
@@ -221,7 +221,7 @@ class AsyncClient(Options):
         queue, _ = await read_queue(self._caller, self._caller.scope_of(timeout), name)
         return queue[0] if queue else None
 
-    async def observe(self, name: str) -> AsyncGenerator[Item | None, None]:
+    async def observe(self, name: str) -> AsyncGenerator[Item | None]:
         """Yields the `leader()` now, and whenever it has changed."""
         reported = None
         while True:

@@ -45,7 +45,7 @@ class Server:
         self._found: list[tuple[int, Any]] = []
         self._found_at = -inf
 
-    def dial(self, connection: "Connection", until: float) -> socket.socket:
+    def dial(self, connection: Connection, until: float) -> socket.socket:
         """Gives up when the connection is closed."""
         if self._connect:
             stream = self._connect((self.host, self.port))
@@ -63,7 +63,7 @@ class Server:
                 raise connection.error
         return _open(*last, connection, until)
 
-    def _resolve(self, connection: "Connection") -> list[tuple[int, Any]]:
+    def _resolve(self, connection: Connection) -> list[tuple[int, Any]]:
         """Concurrent callers share a lookup.  If it fails or hangs, they use the previous result."""
         started = monotonic()
         while not self._lookup.acquire(timeout=CHECK_INTERVAL):
@@ -81,7 +81,7 @@ class Server:
             self._lookup.release()
 
 
-def _open(family: int, address: Any, connection: "Connection", until: float) -> socket.socket:
+def _open(family: int, address: Any, connection: Connection, until: float) -> socket.socket:
     stream, connection.address = socket.socket(family), address
     try:
         stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -47,7 +47,7 @@ class Reads:
                 raise
             return None, call.store_revision
 
-    async def pages(self, path: str, query: Document) -> AsyncGenerator[Document, None]:
+    async def pages(self, path: str, query: Document) -> AsyncGenerator[Document]:
         while True:
             yield (page := await self.run(path, query))
             if not page["more"]:
@@ -70,7 +70,7 @@ class Reads:
             items += [await self.item(item, page["revision"]) for item in page["items"]]
         return Snapshot(items, page["revision"])
 
-    async def download(self, key: str, query: Document) -> AsyncGenerator[bytes, None]:
+    async def download(self, key: str, query: Document) -> AsyncGenerator[bytes]:
         slots, scope, turn = self._caller.downloads, self._scope, object()
         try:
             if not (scope.lane or await slots.enter(turn, scope, monotonic() + scope.timeout)):
@@ -81,7 +81,7 @@ class Reads:
         finally:
             slots.leave(turn)
 
-    async def _pieces(self, key: str, query: Document) -> AsyncGenerator[bytes, None]:
+    async def _pieces(self, key: str, query: Document) -> AsyncGenerator[bytes]:
         delivered = stalls = 0
         while stalls < STALLS_MAX:
             call = Call("GET", key_path(key), query_of(query | {"raw": "true"}), streams=True)

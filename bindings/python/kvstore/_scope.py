@@ -41,7 +41,7 @@ class Scope(NamedTuple):
     lane: Lane = Lane.ORDINARY
     deadline: float = inf
 
-    def until(self, signal: Signal) -> "Scope":
+    def until(self, signal: Signal) -> Scope:
         return self._replace(signals=(*self.signals, signal))
 
     def check(self) -> None:

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class Session:
-    def __init__(self, caller: "Caller", user: str, secret: Secret) -> None:
+    def __init__(self, caller: Caller, user: str, secret: Secret) -> None:
         self._caller, self._user, self._secret = caller, user, secret
         self.follows_file = secret.follows_file
         self._token, self._renew_at = "", inf

@@ -20,7 +20,7 @@ class Settings:
     cluster: str
     tls: Callable[[], ssl.SSLContext]
     user: str
-    secret: "Secret | None"  # the password of the user, or a token
+    secret: Secret | None  # the password of the user, or a token
     zone: str | None  # None unless reads go to the nearest server
     concurrency: int
     connect: Connect | None

@@ -31,7 +31,7 @@ class _Group:
 class SharedWrites:
     """A group leaves once it has half of the writes in progress, so two groups take turns."""
 
-    def __init__(self, caller: "Caller") -> None:
+    def __init__(self, caller: Caller) -> None:
         self._caller, self._mutex = caller, threading.RLock()
         self._open: _Group | None = None
         self._suspended_until = -inf

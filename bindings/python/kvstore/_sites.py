@@ -41,7 +41,7 @@ class _Search:
 
 
 class Sites:
-    def __init__(self, caller: "Caller") -> None:
+    def __init__(self, caller: Caller) -> None:
         self._caller, self._cluster, self._mutex = caller, caller.cluster, threading.RLock()
         self._latest: _Search | None = None
 

@@ -4,27 +4,24 @@ It looks up sockets, locks and threads only when it needs them, so gevent can re
 """
 import _thread
 import os
-import queue
 import socket
 import sys
 import threading
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Coroutine, Sequence
 from contextlib import suppress
-from functools import cache, partial
+from functools import partial
 from time import monotonic
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from ._http import PIECE_BYTES, Connection, Server, from_network, wait_for_sockets
 from ._runtime import Runtime
 from ._scope import Scope, Signal
 
-T = TypeVar("T")
-SPARE_THREADS = 8
 WAIT_MAX = 86_400
 RECENT = 0.001  # a connection that has just responded needs no check
 
 
-def complete(work: Awaitable[T]) -> T:
+def complete[T](work: Awaitable[T]) -> T:
     """Runs a coroutine that waits only through `Threads`."""
     try:
         cast("Coroutine[Any, Any, T]", work).send(None)
@@ -38,7 +35,6 @@ class Threads(Runtime):
 
     def __init__(self) -> None:
         self._pid = os.getpid()
-        self._spares = _spare_threads(self._pid)
 
     def is_usable(self) -> bool:
         return self._pid == os.getpid() and not sys.is_finalizing()
@@ -65,13 +61,10 @@ class Threads(Runtime):
         try:
             _thread.start_new_thread(run, ())  # under gevent, a Thread fails when it ends in a forked child
         except RuntimeError:
-            if may_block:
-                run()
-            elif self._spares:
-                self._spares.pop().put(run)
-            else:
+            if not may_block:
                 work.close()
                 raise
+            run()
 
     async def shield(self, work: Coroutine[Any, Any, None]) -> None:
         # Only the main thread gets signals, and a new thread is expensive.
@@ -120,23 +113,6 @@ def _open_gate(gate: _thread.LockType) -> None:
         gate.release()
     except RuntimeError:  # another signal was first
         pass
-
-
-@cache
-def _spare_threads(pid: int) -> "list[queue.SimpleQueue[Callable[[], None]]]":
-    """Python 3.12 starts no thread once its exit has begun, but an exit handler may take a lock."""
-    def serve(inbox: "queue.SimpleQueue[Callable[[], None]]") -> None:
-        while True:
-            inbox.get()()
-            idle.append(inbox)
-
-    idle: list[queue.SimpleQueue[Callable[[], None]]] = []
-    with suppress(RuntimeError):
-        for _ in range(SPARE_THREADS if sys.version_info[:2] == (3, 12) else 0):
-            inbox: queue.SimpleQueue[Callable[[], None]] = queue.SimpleQueue()
-            _thread.start_new_thread(serve, (inbox,))
-            idle.append(inbox)
-    return idle
 
 
 class _Socket(Connection):

@@ -1,12 +1,11 @@
 """The conditions, operations and results of transactions and batches."""
 from base64 import b64encode
 from dataclasses import KW_ONLY, dataclass
-from typing import Generic, NoReturn, TypeVar
+from typing import NoReturn
 
 from ._errors import KvstoreError
 from ._types import Document, Item, Prefix, Value, duration, item_of, key_bytes, value_bytes
 
-T = TypeVar("T", bound=int | Value)
 
 
 @dataclass(frozen=True)
@@ -20,7 +19,7 @@ class Condition:
 
 
 @dataclass(eq=False)
-class _Target(Generic[T]):
+class _Target[T: int | Value]:
     key: str
     name: str
 

@@ -52,7 +52,7 @@ class AsyncView:
         with self._mutex:
             return self._current().copy()
 
-    async def updates(self) -> AsyncGenerator[dict[str, Item], None]:
+    async def updates(self) -> AsyncGenerator[dict[str, Item]]:
         """Yields a snapshot now, and after changes.  A slow reader skips to the newest state."""
         while not self._caller.closed.is_set and getattr(self._ended.reason, "code", "") != "closed":
             changed = self._changed

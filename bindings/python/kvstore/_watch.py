@@ -25,7 +25,7 @@ class Watcher:
         """When it was last known to follow the cluster."""
         self._next = self._delivered = 0  # a revision, and the number of its changes
 
-    async def changes(self, start: int | None) -> AsyncGenerator[Change, None]:
+    async def changes(self, start: int | None) -> AsyncGenerator[Change]:
         self._next, self._delivered = start or 0, 0
         while True:
             try:
@@ -65,7 +65,7 @@ class Watcher:
             logger.info("the watch of %r is disconnected", self._keys)
         self.is_connected = False
 
-    async def _follow(self, awaited: int | None) -> AsyncGenerator[Change, None]:
+    async def _follow(self, awaited: int | None) -> AsyncGenerator[Change]:
         """Reads one connection.  The next one reports an error that persists."""
         heartbeat = duration(min(max(self._scope.timeout / 3, 0.1), 600))
         query = selector(self._keys) | {"from_revision": self._next, "origin": "true", "heartbeat": heartbeat}
@@ -96,7 +96,7 @@ class Watcher:
                         self._confirm()
         self._caller.cluster.demote(response, response.heard_at)
 
-    async def _events(self, response: Connection) -> AsyncGenerator[Document, None]:
+    async def _events(self, response: Connection) -> AsyncGenerator[Document]:
         rest = b""
         with suppress(ValueError, KeyError, TypeError):
             while len(rest) < LINE_BYTES_MAX and (piece := await self._reads.piece(response)):

@@ -36,7 +36,7 @@ def temporary_node() -> Iterator[str]:
             node.wait()
 
 
-def _becomes_ready(node: "subprocess.Popen[bytes]", url: str) -> bool:
+def _becomes_ready(node: subprocess.Popen[bytes], url: str) -> bool:
     with Client(url, timeout=1, environment={}) as client:
         for _ in range(60):
             with suppress(UnavailableError):

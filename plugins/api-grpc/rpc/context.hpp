@@ -59,11 +59,9 @@ struct KeyspaceState : api::Keyspace {
 class Context : public api::Context {
  public:
   // Keeps all but the first argument.
-  Context(const api::Setup& setup, const Options& own_options, const Router* methods,
-          RequestMetrics* request_metrics)
+  Context(const api::Setup& setup, const Options& own_options, RequestMetrics* request_metrics)
       : api::Context(setup, own_options, "grpc", "Open connections."),
         options(own_options),
-        router(methods),
         metrics(request_metrics) {}
 
   void add_loop(net::EventLoop* loop) override {
@@ -72,7 +70,7 @@ class Context : public api::Context {
   }
 
   const Options& options;
-  const Router* const router;
+  const Router* router = nullptr;  // set by the service before it accepts connections
   RequestMetrics* const metrics;
   EtcdMetrics* etcd_metrics = nullptr;             // null: off
   const EtcdHealthMetrics* etcd_health = nullptr;  // likewise
