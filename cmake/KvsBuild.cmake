@@ -24,10 +24,7 @@ if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
   add_compile_options(-fsigned-char)
 endif()
 
-# In Debian 12's Poco, templates that nothing here uses confuse their format() with std::format().
-if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 15)
-  add_compile_options($<$<COMPILE_LANGUAGE:CXX>:-Wno-template-body>)
-endif()
+include_directories(SYSTEM ${CMAKE_CURRENT_LIST_DIR}/poco) # mends one of Poco's headers
 
 if(KVS_PORTABLE) # links again when the library changes
   link_libraries($<BUILD_INTERFACE:${KVS_PORTABLE}/lib/libkvs_glibc.a>)

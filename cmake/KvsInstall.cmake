@@ -23,7 +23,28 @@ function(kvs_install_manual program)
     ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:${program}>)
 endfunction()
 
+# Other machines lack the C++ library of a compiler that is not the distribution's own.
+# kvs_install_runtime(TARGET...) then gives the current component a copy, which the targets load.
+execute_process(COMMAND ${CMAKE_CXX_COMPILER} -print-file-name=libstdc++.so.6
+  OUTPUT_VARIABLE KVS_RUNTIME OUTPUT_STRIP_TRAILING_WHITESPACE)
+file(REAL_PATH ${KVS_RUNTIME} KVS_RUNTIME)
+function(kvs_install_runtime)
+  if(KVS_PORTABLE OR KVS_RUNTIME MATCHES "^(/usr)?/lib" OR NOT EXISTS ${KVS_RUNTIME})
+    return()
+  endif()
+  set(folder ${CMAKE_INSTALL_DEFAULT_COMPONENT_NAME})
+  set(copy ${CMAKE_BINARY_DIR}/runtime/libstdc++.so.6)
+  file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/runtime)
+  execute_process(COMMAND ${CMAKE_STRIP} --strip-unneeded -o ${copy} ${KVS_RUNTIME} COMMAND_ERROR_IS_FATAL ANY)
+  install(FILES ${copy} DESTINATION lib/kvstore/${folder})
+  foreach(target ${ARGN})
+    set_target_properties(${target} PROPERTIES INSTALL_RPATH
+      $ORIGIN/../$<$<STREQUAL:$<TARGET_PROPERTY:${target},TYPE>,EXECUTABLE>:lib/kvstore/>${folder})
+  endforeach()
+endfunction()
+
 set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME client)
+kvs_install_runtime(kvstore-client)
 install(TARGETS kvstore-client RUNTIME DESTINATION bin)
 kvs_install_manual(kvstore-client)
 set(KVS_CLIENT_UNITS kvstore-backup.service kvstore-backup-verify.service kvstore-backup-verify.timer
@@ -37,11 +58,12 @@ kvs_install_output(share/zsh/vendor-completions/_kvstore-client ${completion} zs
 kvs_install_output(share/fish/vendor_completions.d/kvstore-client.fish ${completion} fish)
 
 set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME server)
+set(plugins storage-leveldb storage-sqlite log-file transport-thrift api-http api-grpc)
+kvs_install_runtime(kvstore-server kvstore-etcd ${plugins})
 install(TARGETS kvstore-server kvstore-etcd RUNTIME DESTINATION bin)
 kvs_install_manual(kvstore-server)
 kvs_install_manual(kvstore-etcd)
-install(TARGETS storage-leveldb storage-sqlite log-file transport-thrift api-http api-grpc
-  LIBRARY DESTINATION lib/kvstore/plugins)
+install(TARGETS ${plugins} LIBRARY DESTINATION lib/kvstore/plugins)
 install(DIRECTORY config/ DESTINATION ${CMAKE_INSTALL_DATADIR}/kvstore/config FILES_MATCHING PATTERN *.json)
 install(DIRECTORY proto/ DESTINATION ${CMAKE_INSTALL_DATADIR}/kvstore/proto FILES_MATCHING PATTERN *.proto)
 install(FILES deploy/alerts.yml deploy/grafana-dashboard.json DESTINATION ${CMAKE_INSTALL_DATADIR}/kvstore)
@@ -72,6 +94,7 @@ set_target_properties(kvstore_abi PROPERTIES EXPORT_NAME abi)
 set_target_properties(kvstore_sdk PROPERTIES EXPORT_NAME sdk)
 install(TARGETS kvstore_abi kvstore_sdk EXPORT kvstoreTargets)
 set_target_properties(kvstore-plugin-check PROPERTIES EXPORT_NAME plugin-check)
+kvs_install_runtime(kvstore-plugin-check)
 install(TARGETS kvstore-plugin-check EXPORT kvstoreTargets RUNTIME DESTINATION bin)
 kvs_install_manual(kvstore-plugin-check)
 install(FILES plugin-check/cmake/KvsCheckPlugin.cmake DESTINATION ${KVS_PACKAGE_DIR})

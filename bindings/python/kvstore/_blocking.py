@@ -22,7 +22,6 @@ from ._view import AsyncView
 from ._watch import Watcher
 
 
-
 class _Process:
     """A client in one process.  It is closed when nothing uses it any more."""
 

@@ -7,7 +7,6 @@ from ._errors import KvstoreError
 from ._types import Document, Item, Prefix, Value, duration, item_of, key_bytes, value_bytes
 
 
-
 @dataclass(frozen=True)
 class Condition:
     """A condition of a transaction.  `Key` creates them."""
