@@ -43,6 +43,7 @@ endif()
 
 # Programs do not contain the path of the checkout, so that all checkouts share cached objects.
 add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}=.)
+add_link_options(LINKER:--build-id) # names the debug symbols in the packages; not every GCC adds one
 find_program(KVS_CCACHE ccache)
 if(KVS_CCACHE)
   # Precompiled headers require the first two sloppiness settings.  The last ignores LANG.
