@@ -32,7 +32,8 @@ kv.put("a", Collecting())
 
 def test_python_forks():
     check("python", """
-import os, sys
+import os, sys, warnings
+warnings.filterwarnings("ignore", "This process .* is multi-threaded")  # a thread renews the lock
 with kv.lock("job") as lock:
     if os.fork() == 0:
         sys.exit(lock.held or kv.put("a", "child").text != "child")

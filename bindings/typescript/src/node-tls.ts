@@ -31,7 +31,7 @@ function tlsContexts(folder: string): () => SecureContext {
   try {
     load();
   } catch (error) {
-    throw new TypeError(`cannot use the TLS folder ${folder}: ${(error as Error).message}`);
+    throw new TypeError(`cannot use the TLS folder ${folder}: ${(error as Error).message}`, { cause: error });
   }
   return () => {
     if (performance.now() < checked + TLS_RELOAD_MS) return context;
