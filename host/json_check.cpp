@@ -7,8 +7,8 @@
 #include <kvstore/sdk/text/json.hpp>
 #include <kvstore/sdk/text/json_input.hpp>
 
-// valijson's wrappers do not convert to JSON.  Left to find that out, nlohmann_json calls std::begin
-// on them before their iterators are defined, which libstdc++ 15 and later reject.
+// valijson's wrappers do not convert to JSON.  To find that out, nlohmann_json would call
+// std::begin on them before their iterators are defined, which GCC 16 rejects.
 namespace valijson::adapters {
 class NlohmannJsonArray;
 class NlohmannJsonObject;

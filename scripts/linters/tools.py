@@ -16,7 +16,7 @@ RUFF = "0.17.8"
 # What the client libraries need.  Debian has older releases.
 PYTHON, NODE = "python3.15", 26
 HTTPTOOLS = "httptools==0.9.0"
-PYTHON_PACKAGES = [HTTPTOOLS, "pytest==9.2.0", "mypy==2.5.0"]
+PYTHON_PACKAGES = [HTTPTOOLS, "pytest==9.2.0", "mypy==2.5.0", "cryptography==51.0.1"]
 GO = "go1.27.5"
 STATICCHECK = "v0.8.2"
 

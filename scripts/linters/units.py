@@ -68,7 +68,9 @@ def built_sources(build: Path) -> Iterator[tuple[Path, Target]]:
 
 
 def alone(root: Path, file: Path) -> Target:
-    suffix, standard = (".c", "c23") if file.suffix in (".c", ".h") else (".cpp", "c++23")
+    # Only the standard headers of C++ have no suffix.
+    is_c = file.suffix in (".c", ".h") and all("." in name for name in includes_of(file))
+    suffix, standard = (".c", "c23") if is_c else (".cpp", "c++23")
     return Target(str(file), suffix,
                   (f"-std={standard}", *(f"-I{root / folder}" for folder in PUBLIC_INCLUDES)))
 
