@@ -10,13 +10,14 @@
 // valijson's wrappers do not convert to JSON.  To find that out, nlohmann_json would call
 // std::begin on them before their iterators are defined, which GCC 16 rejects.
 namespace valijson::adapters {
-class NlohmannJsonArray;
-class NlohmannJsonObject;
-}  // namespace valijson::adapters
-template <>
-struct nlohmann::adl_serializer<valijson::adapters::NlohmannJsonArray> {};
-template <>
-struct nlohmann::adl_serializer<valijson::adapters::NlohmannJsonObject> {};
+void is_valijson_wrapper(const void*);  // lookup finds it only for the types of this namespace
+}
+template <typename T>
+concept ValijsonWrapper = requires(const T* wrapper) {
+  is_valijson_wrapper(wrapper);
+};
+template <ValijsonWrapper T>
+struct nlohmann::adl_serializer<T> {};
 
 #include <valijson/adapters/nlohmann_json_adapter.hpp>
 #include <valijson/schema.hpp>
