@@ -13,7 +13,7 @@ TOOLS = ROOT / "build-lint"
 
 CLANG_FORMAT = "14.0.6"  # each version formats differently
 RUFF = "0.17.8"
-# What the client libraries need.  Debian has older releases.
+# The versions that the client libraries require.  Debian's are older.
 PYTHON, NODE = "python3.15", 26
 HTTPTOOLS = "httptools==0.9.0"
 PYTHON_PACKAGES = [HTTPTOOLS, "pytest==9.2.0", "mypy==2.5.0", "cryptography==51.0.1"]
