@@ -241,6 +241,23 @@ def test_keys_end_with_the_password_that_made_them_in_any_keyspace():
             equal([status_in(node, "shop", key) for key in [of_root, *keys]], [200, 401, 401, 401])
 
 
+def test_keys_end_with_the_user_whose_certificate_made_them():
+    pki = Pki()
+    with Cluster(1, pki=pki, settings=QUICK) as cluster:
+        node = cluster[0]
+        turn_auth_on(cluster)
+        ok(node, "PUT", "/auth/users/ann", {"password": None, "roles": ["root"]})
+        create(node, "shop")
+        keys = {name: ["Bearer " + ok(node.using(authorization=None, tls=pki.user(name)), "POST", path + "/auth/keys",
+                                      {"user": "root"})["key"] for path in ("", "/keyspaces/shop")]
+                for name in ("ann", "root")}
+        equal([status_in(node, "shop", key) for key in keys["ann"]], [200, 200])
+        ok(node, "DELETE", "/auth/users/ann")
+        equal([status_in(node, "shop", key) for key in keys["ann"]], [401, 401])
+        ok(node, "PUT", "/auth/users/root", {"password": "new"})
+        equal([status_in(node, "shop", key) for key in keys["root"]], [200, 200])
+
+
 def test_only_the_leader_unifies_without_forwarding():
     with Cluster(2, settings={"raft.election_timeout_ms": 3000}) as cluster:
         create(cluster[0], "shop")

@@ -121,8 +121,8 @@ struct ServiceKey {
   std::string sha256;       // of the key's text
   uint64_t expires_ms = 0;  // Unix time; 0: never
   std::string label;
-  // The user whose password made it, also through a session or another key; 0: none.  Unknown for
-  // a key from before kRevocationLevel.
+  // The user whose login made it, also through another key; 0: none, or root's certificate.
+  // Unknown for a key from before kRevocationLevel.
   std::optional<uint64_t> maker = {};
   uint64_t maker_epoch = 0;  // of a cluster user: User::key_epoch at the creation
   bool operator==(const ServiceKey&) const = default;

@@ -14,7 +14,10 @@ std::optional<uint64_t> maker_of_new_key(const VerbCall& call) {
                                                             : call.rules.directory().service_keys;
   if (const ServiceKey* key = kv::auth::find_pointer(keys, credential.service_key))
     return maker_of(*key);
-  return credential.generation != 0 ? credential.user : 0;
+  if (credential.generation != 0) return credential.user;
+  // Root is never deleted, and the keys that its certificate made must outlive a new password.
+  const bool can_leave = call.caller != nullptr && call.caller->name != kRootName;
+  return can_leave && !kv::auth::is_subject_id(credential.user) ? credential.user : 0;
 }
 
 // Returns the caller's record in this store, or null.  The cluster's root has one in each keyspace.

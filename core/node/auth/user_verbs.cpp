@@ -168,7 +168,7 @@ Result<Document> user_delete(VerbCall* call) {
   for (const auto& [id, key] : call->rules.service_keys()) {
     if (key->user == user->number)
       call->erase(*key);
-    else if (ends_with_password(*key, *user))
+    else if (maker_of(*key) == user->number)
       revoke_key(*key, call, &out);
   }
   return out;
