@@ -435,7 +435,7 @@ int run_with_plugins(const CommandLine& line, const std::vector<std::string>& ar
     return next ? check_changes(line.config, next->config) : next.status();
   });
   options->replica.node.start_problem = [&next_start] { return next_start.problem(); };
-  issuers.start();
+  issuers.start(metrics->table());
   Reloader reloader(line.config, log, &key_sources);
   return serve(line, std::move(*options), tls,
                [&](const char* cause, node::runtime::Server* server) {

@@ -53,7 +53,8 @@ Status Issuer::load() {
   return Status();
 }
 
-void Issuer::start() {
+void Issuer::start(std::function<void(bool)> report) {
+  report_ = std::move(report);
   thread_ = std::jthread(std::bind_front(&Issuer::run, this));
 }
 
@@ -114,6 +115,7 @@ void Issuer::refresh(const std::stop_token& stop) {
     KVS_LOG(kWarn, "auth", "cannot refresh the keys of the issuer {}{}: {}", config_.url,
             !keys && keys_ != nullptr ? ", and keeps the last ones" : "", problem);
   }
+  if (problem.empty() != problem_.empty()) report_(!problem.empty());
   problem_ = problem;
   if (has_changed) keys_ = std::make_shared<const KeySet>(*keys);
   if (unlisted_ids_.size() > kKeyIdsMax) unlisted_ids_.clear();

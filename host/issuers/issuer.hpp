@@ -6,6 +6,7 @@
 
 #include <chrono>
 #include <condition_variable>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <set>
@@ -24,7 +25,9 @@ class Issuer {
   // Checks the settings, and reads `jwks_file` or the saved keys.  It uses no network.
   // Errors start with the name of the setting.
   Status load();
-  void start();
+  // Its thread calls `report` with true when refreshes begin to fail, and with false when that
+  // ends.
+  void start(std::function<void(bool)> report);
 
   const IssuerConfig& config() const { return config_; }
   // Checks the token's signature.  For an unknown key, it returns UNREACHABLE until a refresh has
@@ -45,6 +48,7 @@ class Issuer {
 
   const IssuerConfig config_;
   const std::string data_dir_, file_name_;
+  std::function<void(bool)> report_;
   std::string saved_;  // the content of that file; used only by the thread
 
   std::mutex mutex_;  // guards what follows

@@ -74,8 +74,16 @@ Status Issuers::load(const Config& config) {
   return Status();
 }
 
-void Issuers::start() {
-  for (Issuer& issuer : issuers_) issuer.start();
+void Issuers::start(const kvs_metrics* metrics) {
+  failing_gauge_ = {metrics, KVS_METRIC_GAUGE, "kvstore_auth_issuers_failing",
+                    "Outside issuers whose keys the node cannot refresh.", ""};
+  failing_gauge_.set(0);
+  for (Issuer& issuer : issuers_) issuer.start(std::bind_front(&Issuers::count_failing, this));
+}
+
+void Issuers::count_failing(bool is_failing) {
+  const std::lock_guard lock(mutex_);
+  failing_gauge_.set(is_failing ? ++failing_ : --failing_);
 }
 
 Result<OutsideToken> Issuers::check(Bytes token, uint64_t wall_ms) {

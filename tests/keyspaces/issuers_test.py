@@ -172,8 +172,12 @@ def test_keys_rotate_and_outlast_their_issuer():
         wait_for("the keyspace", lambda: status_of(node, issuer.token()) == 200)
         equal(status_of(node, issuer.token(Key("third"))), 503)
         wait_for("the warning", lambda: "HTTP status 503" in node.log())
+        equal(node.metric("kvstore_auth_issuers_failing"), 1)
         last, issuer.keys, issuer.is_down = issuer.token(), [], False
         wait_for("the end of the last key", lambda: status_of(node, last) == 401)
+        issuer.keys = [Key("fourth")]
+        wait_for("a new key", accepts_the_new_key)
+        equal(node.metric("kvstore_auth_issuers_failing"), 0)
 
 
 def test_a_watch_ends_with_its_token():

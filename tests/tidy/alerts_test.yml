@@ -120,6 +120,20 @@ tests:
               summary: b cannot load its changed TLS files and still uses the old ones
               action: The node's log gives the reason. Repair the files before the node restarts.
               runbook: docs/reference/runbook.md#kvstorecertificatereloadfails
+  - name: an issuer fails briefly for one node, and lastingly for another
+    interval: 1m
+    input_series:
+      - {series: 'kvstore_auth_issuers_failing{instance="a"}', values: '0x25 1x15'}
+      - {series: 'kvstore_auth_issuers_failing{instance="b"}', values: '1x40'}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: KvstoreIssuerUnreachable
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b}
+            exp_annotations:
+              summary: b cannot refresh the keys of an outside issuer
+              action: The node's log gives the reason. Tokens with a new key fail, and withdrawn keys still work.
+              runbook: docs/reference/runbook.md#kvstoreissuerunreachable
   - name: audit records are lost, or the file cannot be written
     interval: 1m
     input_series:

@@ -217,6 +217,14 @@ groups:
           summary: "{{ $labels.instance }} cannot load its changed TLS files and still uses the old ones"
           action: "The node's log gives the reason. Repair the files before the node restarts."
           runbook: docs/reference/runbook.md#kvstorecertificatereloadfails
+      - alert: KvstoreIssuerUnreachable
+        expr: kvstore_auth_issuers_failing > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot refresh the keys of an outside issuer"
+          action: "The node's log gives the reason. Tokens with a new key fail, and withdrawn keys still work."
+          runbook: docs/reference/runbook.md#kvstoreissuerunreachable
       - alert: KvstoreAuditLogIncomplete
         expr: increase(kvstore_audit_lost_total[15m]) > 0 or kvstore_audit_failing == 1
         labels: {severity: critical}
