@@ -40,7 +40,8 @@ function(kvs_install_runtime)
   set(folder ${CMAKE_INSTALL_DEFAULT_COMPONENT_NAME})
   install(FILES ${KVS_RUNTIME_COPY} DESTINATION lib/kvstore/${folder})
   foreach(target ${ARGN})
-    set_target_properties(${target} PROPERTIES INSTALL_RPATH
+    # Otherwise, CMake reserves room for the path with empty entries, which mean the working directory.
+    set_target_properties(${target} PROPERTIES BUILD_WITH_INSTALL_RPATH ON INSTALL_RPATH
       $ORIGIN/../$<$<STREQUAL:$<TARGET_PROPERTY:${target},TYPE>,EXECUTABLE>:lib/kvstore/>${folder})
   endforeach()
 endfunction()
@@ -106,6 +107,9 @@ install(EXPORT kvstoreTargets NAMESPACE kvstore:: DESTINATION ${KVS_PACKAGE_DIR}
 if(NOT KVS_PORTABLE)
   install(DIRECTORY client/include/kvstore DESTINATION include)
   set_target_properties(kvstore_client PROPERTIES EXPORT_NAME client)
+  if(KVS_RUNTIME_COPY)
+    target_link_libraries(kvstore_client INTERFACE $<INSTALL_INTERFACE:$<INSTALL_PREFIX>/lib/kvstore/dev/libstdc++.so.6>)
+  endif()
   install(TARGETS kvstore_client EXPORT kvstoreClientTargets
     ARCHIVE DESTINATION lib INCLUDES DESTINATION include)
   install(EXPORT kvstoreClientTargets NAMESPACE kvstore:: DESTINATION ${KVS_PACKAGE_DIR})

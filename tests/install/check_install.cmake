@@ -23,4 +23,8 @@ run(${CMAKE_COMMAND} -G ${GENERATOR} -S ${CMAKE_CURRENT_LIST_DIR}/client -B ${WO
 build(${WORK}/client)
 run(${WORK}/client/program)
 expect("^unreachable unreachable\n$")
+if(EXISTS ${PREFIX}/lib/kvstore/dev/libstdc++.so.6) # this machine's may be new enough, but not every user's
+  run(ldd ${WORK}/client/program)
+  expect("/lib/kvstore/dev/libstdc")
+endif()
 file(REMOVE_RECURSE ${WORK})

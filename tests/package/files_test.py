@@ -50,6 +50,15 @@ def test_debug_symbols_match_the_program():
     assert build_id in shell(f"dpkg-deb --contents '{PACKAGES}'/kvstore-client-dbgsym_*.ddeb")
 
 
+def test_built_programs_load_no_library_from_the_working_directory():
+    with tempfile.TemporaryDirectory(prefix="kvs-files.") as folder:
+        for name in "libstdc++.so.6", "libleveldb.so.1d":
+            Path(folder, name).write_text("not a library")
+        for program in "server", "client", "etcd", "plugin-check":
+            shell(f"'{BUILD.resolve()}/bin/kvstore-{program}' --help", cwd=folder)
+        assert "on LevelDB" in shell(f"'{BUILD.resolve()}/bin/kvstore-server' --list-plugins", cwd=folder)
+
+
 def test_install_from_source():
     with tempfile.TemporaryDirectory(prefix="kvs-files.") as folder:
         Path(folder, "build").symlink_to(BUILD.resolve())
