@@ -79,10 +79,12 @@ class Linters:
                            "--config", HERE / "ruff.toml", *files], self.root)
         # Folders are checked apart, because modules in different folders may have the same name.
         for number, group in enumerate(groups(self.without_tests(files), lambda f: f.parent).values()):
-            # mypy does not search beside a script whose name lacks ".py".
-            yield Job("mypy", [tools.python(), "-m", "mypy", "--config-file", HERE / "mypy.ini",
-                               f"--cache-dir={self.scratch}/mypy{number}", *group],
-                      self.root, {} if group[0].with_name("py.typed").exists() else {"MYPYPATH": str(group[0].parent)})
+            mypy: list[str | Path] = [tools.python(), "-m", "mypy"]
+            # Scripts run on Debian 12's Python.  mypy does not search beside one whose name lacks ".py".
+            if not group[0].with_name("py.typed").exists():
+                mypy = ["env", f"MYPYPATH={group[0].parent}", *mypy, "--python-version=3.11"]
+            yield Job("mypy", [*mypy, "--config-file", HERE / "mypy.ini",
+                               f"--cache-dir={self.scratch}/mypy{number}", *group], self.root)
 
     def javascript(self) -> Iterator[Job]:
         if not (files := self.with_suffix(".js", ".mjs", ".cjs", ".ts", ".mts", ".cts")):

@@ -62,6 +62,7 @@ PLANTED = [
     ("tests/new_test.py", "import sys\n", "ruff", "F401"),
     ("script", "#!/usr/bin/env python3\nprint(unknown)\n", "ruff", "F821"),
     ("a/run", "#!/usr/bin/python3 -B\nnumber: int = ''\n", "mypy", "assignment"),
+    ("c/run.py", "from itertools import batched\nprint(batched)\n", "mypy", "attr-defined"),
     ("b/run.py", "def f(x):\n    return x + 1\n", "mypy", "no-untyped-def"),
     ("tests/new.js", "unknown();\n", "eslint", "no-undef"),
     ("unused.ts", "const unused: number = 1;\n", "eslint", "no-unused-vars"),
