@@ -156,6 +156,7 @@ def test_a_directory_of_etcd_is_refused_and_migrated():
             equal(list(node.auth.RoleList().roles), ["late"])
         nodes[0].stop()
         run(*nodes[0].command()[2:], f"--salvage={behind}/salvaged")
+        run(*nodes[0].command()[2:], f"--salvage={behind}/one", "--salvage-keyspace", "default", "--salvage-damaged")
         (nodes[0].data_dir / "member").unlink()
         shutil.move(behind / "member", nodes[0].data_dir)
         assert "both etcd and kvstore" in run(*nodes[0].command()[2:], code=1)[1]
@@ -214,3 +215,8 @@ def test_unix_sockets_and_several_addresses():
             equal(stub.Put(key=b"k").header.revision, revision)
         node.stop()
         assert not path.exists()
+
+
+def test_every_flag_of_a_salvage_is_offered():
+    server = subprocess.check_output([CLIENT.with_name("kvstore-server"), "--help"], text=True)
+    equal(*(set(re.findall(r"--salvage[-a-z]*", text)) for text in (run("--help")[0], server)))
