@@ -67,8 +67,10 @@ def insist(node, method, path, body=None):
 
 
 def load_small_keys(node, count):
+    """The keys are scattered, and the writers are enough to fill the node's queues."""
     def send(first):
-        operations = ",".join(f'{{"op":"put","key":"k/{i:08}","text":"v"}}' for i in range(first, first + 1000))
+        operations = ",".join(f'{{"op":"put","key":"k/{i * 7919 % count:08}","text":"{"v" * 100}"}}'
+                              for i in range(first, first + 1000))
         insist(node, "POST", "/batch", f'{{"operations":[{operations}]}}')
-    with ThreadPoolExecutor(16) as pool:
+    with ThreadPoolExecutor(64) as pool:
         list(pool.map(send, range(0, count, 1000)))
