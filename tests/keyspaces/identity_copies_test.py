@@ -103,7 +103,7 @@ def test_a_new_password_ends_keys_that_are_newer_than_the_restored_users():
             equal(status_in(new[0], "shop", key), 401)
 
 
-def test_a_key_that_has_outlived_its_maker_makes_working_keys():
+def test_keys_that_outlive_a_password_still_end_with_their_maker():
     with Cluster(1, settings=QUICK) as cluster:
         node = cluster[0]
         turn_auth_on(cluster)
@@ -111,10 +111,11 @@ def test_a_key_that_has_outlived_its_maker_makes_working_keys():
         ok(node, "PUT", "/auth/users/eve", {"password": "hers", "roles": ["root"]})
         old = root_key(node, basic("eve", "hers"), "default")
         ok(node, "PUT", "/auth/users/eve", {"password": None, "keep_keys": True})
-        ok(node, "DELETE", "/auth/users/eve")
         key = root_key(node, old)
         ok(node, "PUT", "/auth/users/root", {"password": "secret", "keep_keys": True})  # waits for the keyspace
         equal(status_in(node, "shop", key), 200)
+        ok(node, "DELETE", "/auth/users/eve")
+        equal([status_in(node, "shop", one) for one in (old, key)], [401, 401])
 
 
 def test_a_keyspace_gets_the_first_password_once():
