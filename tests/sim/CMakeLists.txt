@@ -56,7 +56,8 @@ target_include_directories(sim_mutants PRIVATE ${planted})
 target_link_libraries(sim_mutants PRIVATE kvs_sim)
 kvs_warnings(sim_mutants)
 kvs_optimise_lightly(sim_mutants)
-target_compile_options(sim_mutants PRIVATE -Wno-misleading-indentation) # a replacement is one line
+# A replacement is one line, and BUG has its own parentheses.
+target_compile_options(sim_mutants PRIVATE -Wno-misleading-indentation -Wno-parentheses)
 kvs_precompile(sim_mutants test)
 
 # One test for each bug.
