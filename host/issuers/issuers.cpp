@@ -75,6 +75,7 @@ Status Issuers::load(const Config& config) {
 }
 
 void Issuers::start(const kvs_metrics* metrics) {
+  if (issuers_.empty()) return;
   failing_gauge_ = {metrics, KVS_METRIC_GAUGE, "kvstore_auth_issuers_failing",
                     "Outside issuers whose keys the node cannot refresh.", ""};
   failing_gauge_.set(0);

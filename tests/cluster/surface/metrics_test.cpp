@@ -55,9 +55,10 @@ void check_queries(const char* path, const std::string& scrape) {
   using Tokens = std::sregex_token_iterator;
   for (std::sregex_iterator it(queries.begin(), queries.end(), query), end; it != end; ++it) {
     const std::smatch& match = *it;
-    if (match.str(2).starts_with("kvstore_tls_")) continue;     // this cluster has no TLS
-    if (match.str(2).starts_with("kvstore_backup_")) continue;  // tests/backup checks the agent
-    if (match.str(2).starts_with("kvstore_mirror_")) continue;  // no node exports these
+    if (match.str(2).starts_with("kvstore_tls_")) continue;        // this cluster has no TLS
+    if (match.str(2) == "kvstore_auth_issuers_failing") continue;  // and no issuers
+    if (match.str(2).starts_with("kvstore_backup_")) continue;     // tests/backup checks the agent
+    if (match.str(2).starts_with("kvstore_mirror_")) continue;     // no node exports these
     std::vector<std::string> labels(Tokens(match[3].first, match[3].second, selector), Tokens());
     for (Tokens label(match[1].first, match[1].second, word); label != Tokens(); ++label) {
       if (*label != "instance") labels.push_back(label->str() + '=');  // added by Prometheus
