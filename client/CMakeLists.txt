@@ -39,6 +39,7 @@ add_library(kvstore_client_cli STATIC
   cli/commands_audit.cpp cli/commands_backup.cpp cli/commands_level.cpp cli/commands_namespace.cpp cli/commands_top.cpp
   cli/commands_unify.cpp cli/other_keyspaces.cpp
   cli/commands_cert.cpp cli/commands_keyspace.cpp cli/commands_mirror.cpp cli/commands_rejoin.cpp cli/lost_writes.cpp
+  cli/keyspace_rejoin.cpp cli/mirror_promote.cpp cli/mirror_status.cpp cli/mirror_verify.cpp
   cli/all_keyspaces.cpp cli/backup_selection.cpp cli/commands_recovery.cpp cli/keyspace_waits.cpp
   cli/auth_request.cpp cli/commands_auth.cpp cli/commands_role.cpp cli/commands_user.cpp cli/credentials.cpp
   cli/bench_report.cpp cli/commands_bench.cpp cli/commands_cluster.cpp cli/commands_kv.cpp cli/commands_txn.cpp

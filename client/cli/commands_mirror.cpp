@@ -1,10 +1,8 @@
-// mirror run, status, verify, switch, promote.
+// The options of `mirror`, and its commands run and switch.
 #include "commands_mirror.hpp"
 
 #include <kvstore/sdk/text/ascii.hpp>
 #include <kvstore/sdk/text/host_port.hpp>
-
-#include <fmt/format.h>
 
 #include "command.hpp"
 #include "commands_backup.hpp"
@@ -12,17 +10,12 @@
 #include "credentials.hpp"
 #include "event_loop.hpp"
 #include "exit_code.hpp"
-#include "json_out.hpp"
+#include "mirror/cluster_mirror.hpp"
 #include "mirror/etcd_context.hpp"
-#include "mirror/runner.hpp"
 #include "mirror/switchover.hpp"
-#include "mirror/verify.hpp"
-#include "progress.hpp"
 
 namespace kvstore::cli {
 namespace {
-
-constexpr size_t kTimelinesShown = 5;
 
 // The global options are the defaults of each side.
 client::Result<mirror::SideOptions> side_options(Options options, const MirrorSideOptions& side,
@@ -47,72 +40,6 @@ client::Result<mirror::SideOptions> side_options(Options options, const MirrorSi
                              std::make_shared<mirror::EtcdContext>(), options.allows_plaintext};
 }
 
-uint64_t lag_revisions(const kv::MirrorStatus& status) {
-  return status.report.source_revision -
-         std::min(status.report.source_revision, status.position.revision);
-}
-
-bool has_running_mirror(const kv::MirrorStatus& status) {
-  return !status.report.mirror.empty() && status.report_age_ms < kv::kMirrorSilenceMs;
-}
-
-// Prints the status with --format json, and otherwise `text`.
-int print_outcome(const Options& options, const kv::MirrorStatus& status, const std::string& text,
-                  Io& io) {
-  Json document = kv::fields_to_json<Json>(status);
-  document["lag_revisions"] = lag_revisions(status);
-  return print_result(options, io, document, text);
-}
-
-std::string timeline_text(const kv::Timeline& timeline, const std::string& own_id) {
-  return fmt::format("{} to {} after revision {}{}",
-                     names_of(timeline.cause)[static_cast<size_t>(timeline.cause)],
-                     timeline.cluster_id == own_id ? "this cluster" : timeline.cluster_id,
-                     timeline.parent_revision,
-                     timeline.time_ms == 0 ? "" : ", " + backup::time_text(timeline.time_ms));
-}
-
-std::string status_text(const kv::MirrorStatus& status, bool colours) {
-  // In the order of kv::MirrorRole.
-  constexpr const char* kRoles[] = {"primary", "copying (waits for its first base)", "standby",
-                                    "demoted (run 'mirror switch' again to finish)",
-                                    "fenced (run 'mirror rejoin' to make it a standby)"};
-  std::string out;
-  const auto add = [&](const char* name, const std::string& text, Colour colour = Colour::kNone) {
-    out += fmt::format("{:<10}{}\n", name, paint({escape(text), colour}, colours));
-  };
-  add("Role:", kRoles[static_cast<size_t>(status.role)], Colour::kStrong);
-  add("Cluster:", fmt::format("{}, epoch {}", status.cluster_id, status.epoch));
-  add("Revision:", std::to_string(status.head.revision));
-  if (const kv::Lineage& all = status.lineage; all.size() > 1) {
-    const char* title = "Lineage:";
-    for (const kv::Timeline& one : std::span(all).last(std::min(all.size() - 1, kTimelinesShown)))
-      add(std::exchange(title, ""), timeline_text(one, status.cluster_id));
-  }
-  if (!status.put_error.empty()) add("No puts:", status.put_error, Colour::kBad);
-  if (status.is_primary()) return out;
-  add(status.follows() ? "Source:" : "Primary:",
-      status.peer.address + ", cluster " + status.peer.id);
-  if (!status.follows()) return out;
-  for (const std::string& prefix : status.peer.prefixes) add("Prefix:", prefix);
-  if (status.peer.own_rules) add("Users:", "not copied");
-  if (status.role == kv::MirrorRole::kStandby) {
-    const bool sees_source = has_running_mirror(status) && status.report.error.empty();
-    add("Lag:",
-        seconds_text(status.current_lag_ms) + ", " +
-            (sees_source ? count_text(lag_revisions(status), "revision") : "revisions unknown"));
-  }
-  if (has_running_mirror(status)) {
-    add("Mirror:", status.report.mirror, Colour::kGood);
-    if (status.report.copied_bytes != 0)
-      add("Base:", format_bytes(status.report.copied_bytes) + " copied");
-  } else {
-    add("Mirror:", "none has reported for " + seconds_text(status.report_age_ms), Colour::kBad);
-  }
-  if (!status.report.error.empty()) add("Error:", status.report.error, Colour::kBad);
-  return out;
-}
-
 int run_mirror_run(const Options& options, client::Client&, Io& io) {
   const MirrorOptions& given = options.mirror;
   const auto from = side_options(options, given.from, io),
@@ -132,120 +59,27 @@ int run_mirror_run(const Options& options, client::Client&, Io& io) {
     return signal && signal->si_signo != SIGCHLD;
   };
   const mirror::Failure failed =
-      mirror::run_mirror({*from, *to, given.prefixes, options.force, given.metrics_address,
-                          given.allows_open_raft_port, given.allows_open_standby},
-                         log, must_stop);
+      mirror::run_mirror({*from, *to, given.prefixes, options.force, given.allows_open_raft_port,
+                          given.allows_open_standby},
+                         given.metrics_address, log, must_stop);
   return failed ? fail(options, io, *failed) : kExitDone;
 }
 
-int run_mirror_status(const Options& options, client::Client&, Io& io) {
-  const client::Result<mirror::Side> side = open_side(options, options.mirror.to, io);
-  if (!side) return fail(options, io, side.error());
-  return print_outcome(options, side->status(), status_text(side->status(), io.colours), io);
-}
-
-int run_mirror_verify(const Options& options, client::Client&, Io& io) {
-  client::Result<MirrorSides> sides = open_mirror_sides(options, io);
-  if (!sides) return fail(options, io, sides.error());
-  auto& [from, to] = *sides;
-  if (!to.has_peer(from) && !from.has_peer(to) &&
-      !kv::find_fork(from.status().lineage, to.status().lineage).is_known &&
-      to.status().head.revision != from.status().head.revision)
-    return fail(options, io, mirror::refusal("neither cluster is a copy of the other"));
-  if (to.status().role == kv::MirrorRole::kCopying ||
-      from.status().role == kv::MirrorRole::kCopying)
-    return fail(options, io,
-                mirror::refusal(
-                    "the first copy is not complete: try again when 'mirror run' has finished it"));
-  if (const mirror::Failure failed = check_no_failover(from, to)) return fail(options, io, *failed);
-  if (from.options().is_etcd && to.has_left(from, kv::Promotion::kSwitch) &&
-      from.status().head.revision > to.status().position.revision) {
-    return fail(options, io,
-                {client::ErrorKind::kConditionFailed, "differs",
-                 fmt::format("etcd has changed since the switch at revision {}: a client has "
-                             "written to it, or its leases have expired",
-                             to.status().position.revision)});
-  }
-  const client::Result<mirror::Comparison> equal = mirror::compare_sides(from, to);
-  if (!equal) return fail(options, io, equal.error());
-  if (const uint64_t later = from.status().head.revision - equal->revision; later != 0)
-    io.err << "The target is " << count_text(later, "revision") << " behind the source.\n";
-  return print_result(options, io, {{"revision", equal->revision}, {"keys", equal->keys}},
-                      fmt::format("Both sides are equal at revision {}: {}.\n", equal->revision,
-                                  count_text(equal->keys, "key")));
-}
-
-int print_new_primary(const Options& options, const mirror::Side& side, Io& io) {
-  if (!side.status().put_error.empty())
-    io.err << "Warning: it refuses puts, because " << escape(side.status().put_error) << ".\n";
-  return print_outcome(options, side.status(),
-                       fmt::format("{} is the primary, from revision {} on.\n",
-                                   escape(side.address()), side.status().handover.revision),
-                       io);
-}
-
 int run_mirror_switch(const Options& options, client::Client&, Io& io) {
-  client::Result<MirrorSides> sides = open_mirror_sides(options, io);
+  client::Result<mirror::Sites> sides = open_mirror_sites(options, io);
   if (!sides) {
     const int code = fail(options, io, sides.error());
     if (sides.error().kind == client::ErrorKind::kUnreachable)
       io.err << "A switch needs both clusters. If one is lost, see 'mirror promote'.\n";
     return code;
   }
-  if (sides->to.follows(sides->from) && !has_running_mirror(sides->to.status()) &&
-      !options.mirror.from.is_etcd)
+  if (const mirror::Side& to = sides->to.home(); to.follows(sides->from.home()) &&
+                                                 !to.status().has_running_mirror() &&
+                                                 !options.mirror.from.is_etcd)
     io.err << "No mirror is running. Start one to keep the new standby up to date.\n";
   const auto log = [&io](const std::string& line) { io.err << escape(line) << '\n'; };
-  const mirror::Failure failed =
-      mirror::switch_over(sides->from, sides->to, options.mirror.wait, log);
+  const mirror::Failure failed = mirror::switch_over(*sides, options.mirror.wait, log);
   return failed ? fail(options, io, *failed) : print_new_primary(options, sides->to, io);
-}
-
-bool confirm_promotion(const Options& options, const kv::MirrorStatus& status, Io& io) {
-  io.err << status_text(status, false) << '\n';
-  if (options.mirror.detaches) {
-    io.err << "This cluster will accept writes, and so will the other one.\n";
-  } else if (status.role == kv::MirrorRole::kStandby) {
-    io.err << "Writes of the last " << seconds_text(status.report.lag_ms + status.report_age_ms)
-           << " may be missing, and clients must read again.\n";
-    if (!has_running_mirror(status) || !status.peer.prefixes.empty()) {
-      io.err << (status.peer.prefixes.empty()
-                     ? "The source accepts writes until a mirror reaches it."
-                     : "No mirror will stop the source from accepting writes.")
-             << " Keep clients away from it.\n";
-    } else if (status.report.error.empty()) {
-      io.err << "The source may still be working. 'mirror switch' would lose nothing.\n";
-    }
-  } else {
-    io.err << "Any writes that its successor has accepted will be missing.\n";
-  }
-  if (!options.mirror.detaches && status.feature_level < kv::kLineageLevel) {
-    io.err << "Below feature level " << kv::kLineageLevel
-           << ", a restored source or another promoted standby may issue the same revisions.\n";
-  }
-  return options.mirror.is_confirmed || confirm("Promote it?", io);
-}
-
-int run_mirror_promote(const Options& options, client::Client&, Io& io) {
-  client::Result<mirror::Side> side = open_side(options, options.mirror.to, io);
-  if (!side) return fail(options, io, side.error());
-  const kv::MirrorStatus& status = side->status();
-  if (status.is_primary())
-    return print_outcome(options, status, escape(side->address()) + " is already a primary.\n", io);
-  if (!status.can_take_over() && !options.mirror.detaches) {
-    return fail_locally(
-        options, io,
-        "the first copy is not complete: --detach makes this cluster a primary with its old data");
-  }
-  if (!confirm_promotion(options, status, io))
-    return fail_locally(options, io, "nothing was changed: answer y, or pass --yes");
-  const auto promotion =
-      options.mirror.detaches ? kv::Promotion::kDetach : kv::Promotion::kFailover;
-  const mirror::Failure failed = side->cluster().take(kv::PromoteStep{status.version, promotion});
-  const mirror::Failure unread = side->refresh();
-  if (status.is_primary()) return print_new_primary(options, *side, io);
-  return fail(options, io,
-              failed.value_or(unread.value_or(mirror::refusal("it was demoted again"))));
 }
 
 // Adds --NAME and its options, which override the global ones.
@@ -307,19 +141,16 @@ void add_source_and_standby(CLI::App& command, MirrorOptions& given) {
 
 }  // namespace
 
-client::Result<mirror::Side> open_side(const Options& options, const MirrorSideOptions& side,
+client::Result<mirror::Site> open_site(const Options& options, const MirrorSideOptions& side,
                                        Io& io) {
   client::Result<mirror::SideOptions> resolved = side_options(options, side, io);
-  return resolved ? mirror::Side::open(std::move(*resolved)) : resolved.error();
+  return resolved ? mirror::Site::open(std::move(*resolved)) : resolved.error();
 }
 
-client::Result<MirrorSides> open_mirror_sides(const Options& options, Io& io) {
-  client::Result<mirror::Side> from = open_side(options, options.mirror.from, io);
-  if (!from) return from.error();
-  client::Result<mirror::Side> to = open_side(options, options.mirror.to, io);
-  if (!to) return to.error();
-  if (const mirror::Failure failed = refresh_both(*to, *from)) return *failed;
-  return MirrorSides{std::move(*from), std::move(*to)};
+client::Result<mirror::Sites> open_mirror_sites(const Options& options, Io& io) {
+  const auto from = side_options(options, options.mirror.from, io),
+             to = from ? side_options(options, options.mirror.to, io) : from;
+  return to ? mirror::open_sites(*from, *to) : to.error();
 }
 
 void add_mirror_commands(CLI::App& app, Options& options) {
@@ -354,7 +185,7 @@ void add_mirror_commands(CLI::App& app, Options& options) {
       ->type_name("FILE");
 
   CLI::App& status = add_mirror_command(group, options, "status", run_mirror_status,
-                                        "Show the role of a cluster, and its lag");
+                                        "Show the roles of a cluster's keyspaces, and their lag");
   add_side(status, "--to", given.to, "Servers of the cluster (default: --server)");
 
   add_source_and_standby(add_mirror_command(group, options, "verify", run_mirror_verify,
@@ -367,9 +198,9 @@ void add_mirror_commands(CLI::App& app, Options& options) {
   add_allow_plaintext(planned, options,
                       "Switch from an encrypted cluster to one without encryption");
   add_duration(planned, "--wait", given.wait, 0ms, 24h,
-               "How long to wait for etcd's writers and lease holders to stop")
-      ->default_str("1m")
-      ->needs("--from-etcd");
+               "How long to wait for the first copy of new keyspaces, or for etcd's writers and "
+               "lease holders to stop")
+      ->default_str("1m");
 
   CLI::App& promote = add_mirror_command(group, options, "promote", run_mirror_promote,
                                          "Make a standby the primary after its source was lost");
@@ -377,6 +208,13 @@ void add_mirror_commands(CLI::App& app, Options& options) {
   promote.add_flag("--detach", given.detaches,
                    "Make it an independent cluster instead: it keeps its revisions, and the source "
                    "stays a primary");
+  promote
+      .add_option("--without", given.left_out,
+                  "Leave these keyspaces read-only, and promote the others")
+      ->delimiter(',')
+      ->allow_extra_args(false)
+      ->check(check_keyspace_name)
+      ->type_name("NAME[,NAME]");
   promote.add_flag("--yes", given.is_confirmed, "Do not ask");
 
   CLI::App& rejoin =
@@ -397,9 +235,9 @@ void add_mirror_commands(CLI::App& app, Options& options) {
       "Save the lost writes of an encrypted cluster, although the file is not encrypted");
   rejoin
       .add_option("--output", options.output,
-                  "New file for the lost writes, in the format of import")
+                  "New file for the lost writes, in the format of import, or an existing directory")
       ->required()
-      ->type_name("FILE");
+      ->type_name("PATH");
 }
 
 }  // namespace kvstore::cli

@@ -338,9 +338,14 @@ from etcd or another cluster, was found damaged, or holds an unused restore of a
 keyspace was recovered or created again since, salvage its lost writes first.
 )"},
     {"mirror run", R"(
-Each keyspace needs its own mirror.  Quotas and history settings of keyspaces are not copied.
+It covers all keyspaces, unless one is selected, or --prefix or --from-etcd is given.  A new target
+must have no keyspaces of its own.  It adopts those that a mirror of one keyspace has copied, and
+takes over when that mirror stops.  The login of each side must work in all its keyspaces.
+With more than 12 keyspaces, the first write after a long idle time can take up to 1 s to arrive.
+
 --prefix may be given 64 times.  It copies no namespaces or earlier history, but the mirror
-still downloads the whole base.
+still downloads the whole base.  To change the prefixes, pass --force once, and let the clients of
+the standby read their keys again.  An unfinished base keeps its space for ten minutes.
 
 Without --force, the mirror refuses a target with writes that the source lacks, and a source that
 was restored or created again.  --force needs a source whose revision is above the target's;
@@ -349,6 +354,10 @@ has taken over as the primary, and one from which the source itself is copied.
 
 With --from-etcd, run it near etcd, with room for twice etcd's database in TMPDIR.  After a long
 stop, it catches up slowly if 1,000 revisions have more than 16 MiB.
+)"},
+    {"mirror status", R"(
+The lag is that of the keyspace that is furthest behind.  The exit code is 1 if the standby lacks a
+keyspace, or if one has another role than 'default'.
 )"},
     {"mirror switch", R"(
 The target must be a direct standby of the primary.  The command first checks that no quota, alarm
@@ -360,12 +369,22 @@ reverses its direction, also after a restart with its old options.
 The revision rises by a large random number, so that no other site issues the same ones, and the
 history is discarded.  The retry of a lost write is refused if it has an Idempotency-Revision, as
 kvstore's clients send it.  Otherwise it is executed.
+
+It refuses a cluster with a keyspace that is missing, incomplete or without a leader, unless
+--without names it.  Repeat the command to promote that one later, and after an interruption.
 )"},
     {"mirror rejoin", R"(
 The file has the keys whose last write never reached the new primary, for import.  FILE.deleted
 has those whose deletion was lost, for 'import --delete'.  FILE.older has older keys that differ,
 if a cluster may have run from old disks; you usually need not import those.  An import also
 replaces keys that have changed since the promotion, so try --dry-run first.
+
+The files of the other keyspaces are in FILE.keyspaces.  If --output is a directory, all files are
+there.  A keyspace that the primary lacks is saved as NAME.snapshot, and then deleted.
+
+The revision at which two histories parted can be unknown: after 60 switches, below feature level
+15, between two copies of etcd, or after a start from old disks.  A mirror may then exit instead of
+fencing, and the file has every key that differs.
 
 With --also, the further files are FILE.2 and so on, and the command prints the order in which
 to import them.  Each rejoined cluster then needs a mirror between it and --from.  If --from has

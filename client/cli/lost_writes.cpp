@@ -170,14 +170,23 @@ client::Result<bool> save_puts(mirror::Side& primary, mirror::Side& former, cons
   return true;
 }
 
+// Returns "" if there is none.
+std::string existing_file(const std::string& path) {
+  for (const std::string& name : {path, path + ".deleted", path + ".older"}) {
+    if (std::error_code ignored; std::filesystem::exists(name, ignored)) return name;
+  }
+  return "";
+}
+
 }  // namespace
 
+bool has_lost_writes_at(const std::string& path) {
+  return !existing_file(path).empty();
+}
+
 mirror::Failure check_lost_writes_path(const std::string& path) {
-  for (const std::string& name : {path, path + ".deleted", path + ".older"}) {
-    std::error_code ignored;
-    if (std::filesystem::exists(name, ignored))
-      return mirror::refusal(name + " already exists: choose another --output");
-  }
+  if (const std::string name = existing_file(path); !name.empty())
+    return mirror::refusal(name + " already exists: choose another --output");
   return refusal_of(tools::DurableOutput(path).open());
 }
 

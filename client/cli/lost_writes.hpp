@@ -22,6 +22,8 @@ struct LostWrites {
   bool has_rules = false;  // the access rules or namespaces may have changed too
 };
 
+// Returns true if `path` or one of its further files exists.
+bool has_lost_writes_at(const std::string& path);
 // Fails unless `path` and its further files can be created.
 mirror::Failure check_lost_writes_path(const std::string& path);
 

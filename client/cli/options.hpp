@@ -113,6 +113,7 @@ struct MirrorOptions {
   std::chrono::milliseconds wait = std::chrono::minutes(1);         // switch
   bool detaches = false, is_confirmed = false;                      // promote
   bool allows_open_raft_port = false, allows_open_standby = false;  // run
+  std::vector<std::string> left_out;                                // promote: keyspaces
   std::vector<std::string> more_targets;  // rejoin: each is a list of servers
 };
 

@@ -261,6 +261,15 @@ int run_snapshot_save(const Options& options, client::Client&, Io& io) {
 
 }  // namespace
 
+std::optional<client::Error> save_snapshot_file(client::Client& client, const std::string& path,
+                                                Io& io) {
+  Download download(io, path, nullptr);
+  if (Status s = download.open(); !s.ok()) return local_error(s.message());
+  if (auto error = download.add(client, {})) return error;
+  if (Status s = download.finish(path, /*replace=*/false); !s.ok()) return local_error(s.message());
+  return std::nullopt;
+}
+
 Status check_snapshot_output(const std::string& path, bool force, const Io& io) {
   if (path == "-") {
     if (!io.out_is_terminal) return Status();

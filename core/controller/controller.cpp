@@ -44,6 +44,7 @@ void Controller::add_verbs() {
       {"keyspace.rebalance", call_part<&Controller::keyspaces_, &KeyspaceVerbs::rebalance>},
       {"keyspace.list", call_part<&Controller::keyspaces_, &KeyspaceVerbs::list>},
       {"keyspace.get", call_part<&Controller::keyspaces_, &KeyspaceVerbs::get>},
+      {"keyspace.follow", call_part<&Controller::keyspaces_, &KeyspaceVerbs::follow>},
       {kReplicaRemovedVerb, call_part<&Controller::keyspaces_, &KeyspaceVerbs::drop_removed>},
       {kLocalReplicasVerb,
        [](Controller& self, ControlPtr call) { self.describe_replicas(std::move(call)); }},
@@ -177,6 +178,8 @@ void Controller::check_health(Report report) const {
     report("replication", why, /*is_required=*/true);
   if (catalog_->replicas_on(ctx_.identity().id) != 0)
     report("keyspaces", replicas_.problem(), /*is_required=*/false);
+  if (const std::string why = replicas_.standby_problem(); !why.empty())
+    report("standby", why, /*is_required=*/false);
 }
 
 Supervisor::Advice Controller::advice() const {

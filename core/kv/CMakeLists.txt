@@ -9,7 +9,7 @@ kvs_library(kvstore_kv
     apply/access_check.cpp apply/batch.cpp apply/compactor.cpp apply/empty_ranges.cpp apply/lease_revoker.cpp apply/leases.cpp
     apply/namespaces.cpp apply/renewal.cpp apply/replayer.cpp apply/requests.cpp apply/state_machine.cpp apply/txn_compare.cpp apply/txn_executor.cpp apply/uploads.cpp
     mirror/base.cpp mirror/event_log.cpp mirror/feed.cpp mirror/feed_applier.cpp mirror/feed_reader.cpp mirror/queries.cpp
-    mirror/lineage.cpp mirror/pairing.cpp mirror/roles.cpp mirror/rules_copy.cpp mirror/standby.cpp mirror/state.cpp mirror/steps.cpp
+    mirror/lineage.cpp mirror/pairing.cpp mirror/roles.cpp mirror/rules_copy.cpp mirror/sites.cpp mirror/standby.cpp mirror/state.cpp mirror/steps.cpp
     read/reader.cpp read/state_hash.cpp read/versions.cpp
     repair/damaged_reads.cpp repair/intact_copy.cpp repair/lost_keys.cpp repair/merged_copy.cpp
     watch/change_reader.cpp watch/history_reader.cpp watch/watch_hub.cpp watch/watch_index.cpp

@@ -79,6 +79,8 @@ inline constexpr uint32_t kWantedReplicasLevel = 20;
 inline constexpr uint32_t kMendLevel = 20;
 // The feature level that adds cluster users, and tokens of outside issuers.
 inline constexpr uint32_t kIdentityLevel = 20;
+// The feature level that adds standbys of a whole cluster.
+inline constexpr uint32_t kWholeStandbyLevel = 20;
 
 // The time and the author of a change.  It is only information: no outcome may depend on it.
 struct Origin {
@@ -412,11 +414,11 @@ struct NamespaceChange {
 
 inline constexpr uint64_t kCatalogBytesMax = 1'000'000;
 
-// Replaces the catalog of keyspaces.  Needs kKeyspacesLevel.  CONFLICT unless the catalog and the
-// access rules are still those from which the leader made it.
+// Replaces the catalog of keyspaces.  Needs kKeyspacesLevel.  CONFLICT unless the catalog, the
+// access rules and the role are still those from which the leader made it.
 struct CatalogChange {
   uint64_t base_version = 0;
-  uint64_t rules_revision = 0;
+  uint64_t stamp = 0;   // from catalog_stamp()
   std::string content;  // at most kCatalogBytesMax
   bool operator==(const CatalogChange&) const = default;
 };

@@ -75,6 +75,7 @@ inline constexpr Verb kRows[] = {
 {"keyspace.rebalance",  kCluster, kLeader, kMembers,  kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"keyspace.list",       kCluster, kLeader, kUser,     kNone,     kNormal, kCall, kRead,   kCommon},
 {"keyspace.get",        kCluster, kLeader, kUser,     kNone,     kNormal, kCall, kRead,   kCommon},
+{"keyspace.follow",     kCluster, kLeader, kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"keyspace.removed",    kCluster, kLeader, kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
 {"keyspace.local",      kCluster, kPeer,   kRoot,     kChange,   kNormal, kCall, kAdmin,  kCommon},
 // Access control.  With kUser, check_verb() also checks whose record or range it concerns.

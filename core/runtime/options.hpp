@@ -59,6 +59,7 @@ struct AuthOptions {
   // In a keyspace other than `default`: the mode of its first rules.  It serves nothing before
   // them.
   kv::auth::Mode inherited_mode = kv::auth::Mode::kOff;
+  bool is_copy = false;              // it serves only its mirror until that has set its role
   bool is_born_unified = false;      // its leader makes those rules; see Keyspace
   std::string inherited_hash;        // see kv::auth::Standing
   TokenCheck check_outside_token;    // empty: there are no issuers

@@ -121,6 +121,18 @@ def test_prefixes_go_to_a_keyspace_without_users():
         assert "--detach" in mirror("switch", source, standby, *flags, code=5)
 
 
+def test_a_prefix_is_added_while_the_source_is_idle():
+    with Cluster() as source, Cluster() as standby:
+        for key in "a/1", "b/1":
+            put(source, key)
+        copy_once(source, standby, "--prefix=a/")
+        with Mirror(source, standby, "--force", "--prefix=a/", "--prefix=b/") as running:
+            running.await_log("copying changes")
+            equal(keys(standby), ["a/1", "b/1"])
+            put(source, "b/2")
+            await_equal(source, standby)
+
+
 def test_users_keys_and_quotas_follow():
     with Cluster(settings=FAST_LOGINS) as source, Cluster(settings=FAST_LOGINS) as standby:
         turn_auth_on(source)

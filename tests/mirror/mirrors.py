@@ -85,17 +85,32 @@ def status(cluster, keyspace="default"):
     return wait_for("the mirror status", ask)
 
 
-def await_copy(source, standby, keyspace="default", timeout=4 * TIMEOUT):
+def await_copy(source, standby, keyspace="default", timeout=4 * TIMEOUT, source_keyspace="default"):
     """Waits until the standby has everything that the source has now."""
     if isinstance(source, Etcd):
         head = {"revision": json.loads(source.etcdctl("get", "x", "-wjson"))["header"]["revision"]}
     else:
-        head = status(source)["head"]
+        head = status(source, source_keyspace)["head"]
 
     def has_arrived():
         now = status(standby, keyspace)
         return now["role"] == "standby" and all(now["position"][name] >= head[name] for name in head)
     wait_for(f"the standby to reach {head}", has_arrived, timeout)
+
+
+def listed(cluster):
+    """Returns the keyspaces by name."""
+    return {one["name"]: one for one in ok(cluster.running()[0], "GET", "/keyspaces")["keyspaces"]}
+
+
+def await_whole_copy(source, standby):
+    """Waits until the standby has the keyspaces of the source, and everything in them."""
+    def origins(cluster):
+        return {name: one.get("origin", one["cluster_id"]) for name, one in listed(cluster).items() if name != "default"}
+    await_copy(source, standby)
+    wait_for("the keyspaces", lambda: status(standby).get("whole") and origins(standby) == origins(source), 2 * TIMEOUT)
+    for name in origins(source):
+        await_copy(source, standby, name, source_keyspace=name)
 
 
 def copy_once(source, standby, *flags):

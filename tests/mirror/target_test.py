@@ -7,7 +7,8 @@ from pathlib import Path
 
 from copy_test import FAST_LOGINS
 from harness import MIB, Cluster, Etcd, equal, wait_for
-from mirrors import Mirror, as_root, await_copy, copy_once, create, mirror, put, request, status, turn_auth_on
+from mirrors import (Mirror, as_root, await_copy, copy_once, create, keys, mirror, ok, put, request, status,
+                     turn_auth_on)
 from refusals_test import refused
 from upkeep_test import limit_disk
 
@@ -60,16 +61,43 @@ def test_the_quota_of_a_node():
         refused("limits.quota_bytes", "switch", etcd, target)
 
 
+def fill_disk(node):
+    """Returns the file that fills it."""
+    filler = Path(f"/proc/{node.process.pid}/root{node.data_dir}/filler")
+    with filler.open("wb") as file:
+        disk = os.fstatvfs(file.fileno())
+        os.posix_fallocate(file.fileno(), 0, disk.f_bavail * disk.f_frsize - 50 * MIB)
+    wait_for("the shortage", lambda: "low disk space" in node.log())
+    return filler
+
+
+def test_a_full_disk_follows_deletes():
+    target = Cluster()
+    limit_disk(target[0], 600)
+    with Cluster() as source, target:
+        for key in "a", "b", "c", "_kvstore/backup/agent":
+            put(source, key)
+        copy_once(source, target)
+        filler = fill_disk(target[0])
+        put(source, "_kvstore/backup/agent")
+        ok(source[0], "DELETE", "/kv/a")
+        with Mirror(source, target):
+            await_copy(source, target)
+        ok(source[0], "DELETE", "/kv/b")
+        put(source, "d")
+        with Mirror(source, target) as running:
+            running.await_log("nearly full")
+            equal(keys(target), ["_kvstore/backup/agent", "c"])
+            filler.unlink()
+            await_copy(source, target)
+
+
 def test_a_full_disk():
     target = Cluster()
     limit_disk(target[0], 600)
     with Cluster() as source, target:
         copy_once(source, target)
-        filler = Path(f"/proc/{target[0].process.pid}/root{target[0].data_dir}/filler")
-        with filler.open("wb") as file:
-            disk = os.fstatvfs(file.fileno())
-            os.posix_fallocate(file.fileno(), 0, disk.f_bavail * disk.f_frsize - 50 * MIB)
-        wait_for("the shortage", lambda: "low disk space" in target[0].log())
+        filler = fill_disk(target[0])
         refused_switch("nearly full", source, target)
         filler.unlink()
         wait_for("the space", lambda: "disk space recovered" in target[0].log())

@@ -42,30 +42,34 @@ def in_background(*steps):
 class Workload:
     """Its steps send each request to a random node of either cluster."""
 
-    def __init__(self, *clusters):
+    def __init__(self, *clusters, keyspace="default"):
+        self.keyspace, self._base = keyspace, "/keyspaces/" + keyspace
         self.clusters, self.history, self.events, self.locks = clusters, [], [], 0
-        self.lease = ok(clusters[0][0], "POST", "/leases", {"ttl": "20s"})["id"]
+        self.lease = ok(clusters[0][0], "POST", self._base + "/leases", {"ttl": "20s"})["id"]
         self._holder, self._next_revision = threading.Lock(), 1
 
     def _node(self):
         return random.choice(random.choice(self.clusters).nodes)
 
+    def _request(self, node, method, path, *arguments):
+        return request(node, method, self._base + path, *arguments)
+
     def _on_primary(self, *arguments):
         def attempt():
-            code, _, body = request(self._node(), *arguments)
+            code, _, body = self._request(self._node(), *arguments)
             return code < 500 and body.get("error", {}).get("code") != "standby" and code
         return wait_for("a primary", attempt)
 
     def operate(self, number):
         node, key, is_put = self._node(), random.choice("ab"), random.random() < 0.6
         step = {"kind": "put", "key": key, "value": str(number)} if is_put else {"kind": "get", "key": key}
-        role = None if is_put else request(node, "GET", "/mirror")[2]
+        role = None if is_put else self._request(node, "GET", "/mirror")[2]
         call_us = time.monotonic_ns() // 1000
-        code, _, body = request(node, step["kind"].upper(), "/kv/" + key, step.get("value"))
+        code, _, body = self._request(node, step["kind"].upper(), "/kv/" + key, step.get("value"))
         operation = {"client": number, "call_us": call_us, "return_us": time.monotonic_ns() // 1000, "steps": [step]}
         # A standby is behind, so only the reads of a primary belong to the history.
         if role and (code not in (200, 404) or role.get("role") != "primary"
-                     or request(node, "GET", "/mirror")[2].get("version") != role["version"]):
+                     or self._request(node, "GET", "/mirror")[2].get("version") != role["version"]):
             return
         if code < 300:
             step["version"] = body["mod_revision"]
@@ -89,14 +93,15 @@ class Workload:
         equal(self._on_primary("DELETE", "/kv/lock", None, {"Idempotency-Key": f"unlock-{number}"}), 200)
 
     def watch(self, _):
-        code, _, body = request(self._node(), "GET", f"/watch?prefix=&from_revision={self._next_revision}&wait=100ms")
+        code, _, body = self._request(self._node(), "GET",
+                                      f"/watch?prefix=&from_revision={self._next_revision}&wait=100ms")
         assert code != 410, body
         for event in body.get("events", []):
             self.events.append(event)
             self._next_revision = event["revision"] + 1
 
     def check(self, primary):
-        last = status(primary)["head"]["revision"]
+        last = status(primary, self.keyspace)["head"]["revision"]
         wait_for("the last event", lambda: self.watch(0) or self._next_revision > last)
         equal([event["revision"] for event in self.events], list(range(2, last + 1)))
         acknowledged = [one["steps"][0] for one in self.history if "version" in one["steps"][0]]

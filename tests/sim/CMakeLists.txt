@@ -1,6 +1,6 @@
 kvs_library(kvs_sim
   SOURCES alarms.cpp checker.cpp clients.cpp faults.cpp formation.cpp identity.cpp keyspaces.cpp lease_attacks.cpp lease_clients.cpp nemesis.cpp plan.cpp quotas.cpp range_writes.cpp repair.cpp revision_bumps.cpp round_trips.cpp run.cpp stale_reads.cpp state_comparisons.cpp
-          mirror/lineage.cpp mirror/oracle.cpp mirror/run.cpp
+          mirror/clusters.cpp mirror/lineage.cpp mirror/oracle.cpp mirror/run.cpp
           revocation/administrator.cpp revocation/oracle.cpp revocation/run.cpp revocation/users.cpp
           invariants/acknowledged_is_committed.cpp invariants/all.cpp invariants/bounded_queues.cpp
           invariants/bounded_staleness.cpp

@@ -43,8 +43,7 @@ std::string settings_of(const client::Keyspace& keyspace) {
   const auto described = sdk::parse_json<nlohmann::json>(keyspace.json);
   if (described.contains("replicas_wanted")) settings["replicas"] = described["replicas_wanted"];
   if (described.contains("grows")) settings["replicas"] = 0;  // as if no number was given
-  for (const char* name : {"keys_max", "bytes_max", "history_keep", "history_keep_revisions",
-                           "history_keep_ms", "history_bytes_max"}) {
+  for (const char* name : kKeyspaceSettings) {
     if (described.contains(name)) settings[name] = described[name];
   }
   return settings.dump();

@@ -12,6 +12,10 @@
 namespace kvstore::backup {
 
 inline constexpr size_t kManifestBytesMax = 1 << 20;
+// The settings of a keyspace that its backups and its standbys keep.
+inline constexpr const char* kKeyspaceSettings[] = {"keys_max",        "bytes_max",
+                                                    "history_keep",    "history_keep_revisions",
+                                                    "history_keep_ms", "history_bytes_max"};
 
 struct ManifestEntry {
   std::string name;

@@ -23,6 +23,16 @@ inline Error refusal(std::string message, std::string code = "refused") {
   return {client::ErrorKind::kRefused, std::move(code), std::move(message)};
 }
 
+// Returns an error that may pass.
+inline Error waiting(std::string why) {
+  return {client::ErrorKind::kNoLeader, "waiting", std::move(why)};
+}
+
+// Returns an error after which a command looks at both clusters again.
+inline Error roles_changed() {
+  return refusal("the roles have changed", "mirror_changed");
+}
+
 template <typename T>
 Failure failure_of(const client::Result<T>& result) {
   return result ? Failure() : result.error();

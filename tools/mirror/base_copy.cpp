@@ -85,6 +85,9 @@ Failure copy_base(Side& source, Side& standby, const std::function<void(uint64_t
   if (!failed && source.status().version != version)
     failed = refusal("the role of the source has changed", "mirror_changed");
   if (!failed)
+    failed =
+        standby.options().copy_users(source.status().cluster_rules_revision, standby.cluster());
+  if (!failed)
     failed = standby.cluster().take(
         kv::InstallStep{standby.status().version, upload.id(), upload.bytes()});
   if (!failed) return failed;

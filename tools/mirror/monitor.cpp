@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
-#include "common/metrics_server.hpp"
 #include "common/process.hpp"
 #include "mirror/upload.hpp"
 
@@ -39,7 +38,9 @@ void Monitor::on_standby(const kv::MirrorStatus& status) {
   compacted_revision = 0;
   has_diverged =
       status.role == kv::MirrorRole::kStandby && (has_diverged || status.report.has_diverged);
-  if (std::exchange(standby_id_, status.cluster_id) == status.cluster_id) return;
+  awaits_base = status.role == kv::MirrorRole::kCopying;
+  const bool has_rival = !status.report.mirror.empty() && status.report.mirror != name_;
+  if (std::exchange(standby_id_, status.cluster_id) == status.cluster_id && !has_rival) return;
   heads_.clear();
   complete_until_ = Clock::now() - std::chrono::milliseconds(status.current_lag_ms);
   source_revision_ = status.report.source_revision;
@@ -62,23 +63,20 @@ void Monitor::on_applied(const kv::FeedPosition& position) {
 
 kv::MirrorReport Monitor::report() const {
   const std::lock_guard lock(mutex_);
-  const auto lag_ms = (Clock::now() - complete_until_) / std::chrono::milliseconds(1);
-  return {name_,        source_revision_, static_cast<uint64_t>(lag_ms),
+  return {name_,        source_revision_, milliseconds_since(complete_until_),
           copied_bytes, error_,           compacted_revision,
           has_diverged};
 }
 
-std::string Monitor::metrics_text() const {
+std::vector<tools::Metric> Monitor::metrics() const {
   const std::lock_guard lock(mutex_);
-  const std::vector<tools::Metric> metrics = {
-      {"lag_seconds", std::chrono::duration<double>(Clock::now() - complete_until_).count(),
-       "The standby has all writes that the source acknowledged this long ago."},
-      {"lag_revisions", source_revision_ - std::min(source_revision_, standby_revision_),
-       "Known revisions of the source that the standby lacks."},
-      {"base_bytes", copied_bytes, "Copied bytes of the current base."},
-      {"bases_total", bases, "Attempts to copy a base."},
-      {"failures_total", failures_, "Failed attempts to follow the source."}};
-  return tools::render_metrics("kvstore_mirror_", {}, metrics);
+  return {{"lag_seconds", std::chrono::duration<double>(Clock::now() - complete_until_).count(),
+           "The standby has all writes that the source acknowledged this long ago."},
+          {"lag_revisions", source_revision_ - std::min(source_revision_, standby_revision_),
+           "Known revisions of the source that the standby lacks."},
+          {"base_bytes", copied_bytes, "Copied bytes of the current base."},
+          {"bases_total", bases, "Attempts to copy a base."},
+          {"failures_total", failures_, "Failed attempts to follow the source."}};
 }
 
 }  // namespace kvstore::mirror

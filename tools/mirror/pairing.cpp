@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include <kvstore/sdk/text/json.hpp>
-
 #include <fmt/format.h>
 
 #include "common/process.hpp"
@@ -16,34 +14,6 @@ namespace {
 using Action = kv::Pairing::Action;
 using kv::MirrorRole;
 using kv::Promotion;
-
-// A store of format 1 can have keys at revision 1.
-client::Result<bool> has_had_no_keys(Side& side) {
-  if (side.status().head.revision > 1) return false;
-  const client::Result<kv::DataPage> keys = side.source().read_digests({});
-  if (!keys) return keys.error();
-  return keys->data.empty();
-}
-
-// Returns true if the list with this name is empty, apart from the user or the role root.
-bool has_only_root(const std::string& response, const std::string& name) {
-  auto document = sdk::parse_json<nlohmann::json>(response);
-  if (!document.is_object() || !document[name].is_array()) return false;
-  return std::all_of(document[name].begin(), document[name].end(),
-                     [](nlohmann::json& one) { return one.is_object() && one["name"] == "root"; });
-}
-
-// Returns true if it has namespaces, service keys, or users or roles other than root.
-client::Result<bool> has_rules(Side& side) {
-  client::Client& client = side.cluster().client();
-  for (const std::string name : {"namespaces", "keys", "users", "roles"}) {
-    const auto list = name == "namespaces" ? client.namespaces_json("GET", "")
-                                           : client.auth_json("GET", "/" + name);
-    if (!list) return list.error();
-    if (!has_only_root(*list, name)) return true;
-  }
-  return false;
-}
 
 // The rules of a source without auth would leave a secured target without its users.
 bool keeps_own_rules(const Side& source, const Side& target, const kv::Strings& prefixes) {
@@ -119,7 +89,8 @@ client::Result<kv::FollowStep> first_step(const Pairing& pairing, const RunOptio
   const auto& [action, source, target] = pairing;
   const kv::MirrorSide& its = source.status();
   const bool moves = action == Action::kMove;
-  const bool own_rules = keeps_own_rules(source, target, options.prefixes) ||
+  const bool own_rules = (options.part ? options.part->own_rules
+                                       : keeps_own_rules(source, target, options.prefixes)) ||
                          (moves && target.status().peer.own_rules);
   const client::ClientOptions& given = options.to.client;
   if (its.auth_on && !own_rules && given.user.empty() && given.token.empty() &&
@@ -142,18 +113,9 @@ client::Result<kv::FollowStep> first_step(const Pairing& pairing, const RunOptio
                     "the target first",
                     its.feature_level, target.status().feature_level));
   }
-  // An unfinished copy is replaced without --force, but it may have been meant to keep the rules.
-  const bool is_copying = target.status().role == MirrorRole::kCopying;
-  if (is_copying && target.status().peer.own_rules && !own_rules && !options.force) {
-    const client::Result<bool> loses_rules = has_rules(target);
-    if (!loses_rules) return loses_rules.error();
-    if (*loses_rules)
-      return refusal("this copy would replace the target's own users, roles and namespaces",
-                     "mirror_diverged");
-  }
   kv::FollowStep step =
       kv::follow_step(its, target.status(), its.as_peer(options.prefixes, own_rules));
-  step.force = !moves && (options.force || action == Action::kDiverged || is_copying);
+  step.force = !moves && options.force;
   // An etcd that was created again has the same id, so two copies need not have the same history.
   if (its.is_etcd && !step.lineage.empty()) step.lineage.back().time_ms = tools::unix_time_ms();
   return step;
@@ -180,15 +142,12 @@ client::Result<bool> has_keys_after_fork(const Side& source, Side& standby) {
   }
 }
 
-client::Result<bool> has_only_empty_base(const Side& source, Side& standby) {
-  if (!source.status().follows()) return false;
-  const auto leases = standby.cluster().client().list_leases();
-  if (!leases) return leases.error();
-  const client::Result<bool> loses_rules =
-      keeps_own_rules(source, standby, standby.status().peer.prefixes) ? false : has_rules(standby);
-  if (!loses_rules) return loses_rules;
-  if (!leases->leases.empty() || *loses_rules) return false;
-  return has_had_no_keys(standby);
+// A store of format 1 can have keys at revision 1.
+client::Result<bool> has_had_no_keys(Side& side) {
+  if (side.status().head.revision > 1) return false;
+  const client::Result<kv::DataPage> keys = side.source().read_digests({});
+  if (!keys) return keys.error();
+  return keys->data.empty();
 }
 
 Error diverged(const Side& source, const Side& standby) {

@@ -23,9 +23,7 @@ Failure check_raft_port(const Side& source, const Side& target, const RunOptions
 
 // For a copy of prefixes, only its keys tell whether it has writes that its source has lost.
 client::Result<bool> has_keys_after_fork(const Side& source, Side& standby);
-// Returns true if the standby is as unused as a new target must be, because it has copied an empty
-// source that later became a standby too.  This happens if the end of a chain starts first.
-client::Result<bool> has_only_empty_base(const Side& source, Side& standby);
+client::Result<bool> has_had_no_keys(Side& side);
 // Returns the refusal for a standby whose source has left their common history.
 Error diverged(const Side& source, const Side& standby);
 

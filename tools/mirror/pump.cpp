@@ -1,17 +1,35 @@
 #include "mirror/pump.hpp"
 
+#include <algorithm>
 #include <condition_variable>
 #include <mutex>
 #include <thread>
 
 #include "lib/lock_rules.hpp"
 #include "mirror/upload.hpp"
+#include "wire/feed_space.hpp"
 
 namespace kvstore::mirror {
 namespace {
 
 // Between two reads of the feed at its head.  Larger steps cost both clusters less.
 constexpr std::chrono::milliseconds kBusyPause{10}, kIdlePause{100};
+// An idle feed is read about this often until its idle time has doubled.
+constexpr int kIdleReads = 8;
+
+// Returns the first records of a page, up to the revision with its first put.
+std::string before_first_put(Bytes page) {
+  const Result<std::vector<kv::FeedRecord>> records = kv::decode_feed(page);
+  if (!records) return "";
+  const auto put = std::ranges::find_if(*records, wire::needs_space);
+  std::string kept;
+  for (auto record = records->begin(); record != put && put != records->end(); ++record) {
+    const auto* change = std::get_if<kv::KeyChange>(&*record);
+    if (change != nullptr && change->revision == std::get<kv::KeyChange>(*put).revision) break;
+    kv::append_feed_record(*record, &kept);
+  }
+  return kept;
+}
 
 // Applies pages in order.  A revision that spans pages, or is too large for a request, is uploaded.
 class PageWriter {
@@ -37,7 +55,13 @@ class PageWriter {
       upload_.reset();
     }
     position_ = page.next;
-    return step.records.empty() && step.upload_id == 0 ? Failure() : cluster_.take(step);
+    if (step.records.empty() && step.upload_id == 0) return std::nullopt;
+    Failure failed = cluster_.take(step);
+    if (!failed || failed->code != "no_space" || step.upload_id != 0) return failed;
+    // The deletes may make room for the rest.
+    step.records = before_first_put(step.records);
+    if (!step.records.empty()) std::ignore = cluster_.take(step);
+    return failed;
   }
 
  private:
@@ -90,17 +114,20 @@ kv::FeedQuery query_for(const Side& standby) {
 }
 
 // Reads a page, and moves the query behind it.
-client::Result<kv::FeedPage> read_next(Source& source, kv::FeedQuery* query, Cluster& standby) {
-  client::Result<kv::FeedPage> page = source.read_feed(*query, standby);
+client::Result<kv::FeedPage> read_next(Source& source, kv::FeedQuery* query, Side& standby) {
+  client::Result<kv::FeedPage> page = source.read_feed(*query, standby.cluster());
   if (!page) return page;
+  if (Failure failed =
+          standby.options().copy_users(page->cluster_rules_revision, standby.cluster()))
+    return *failed;
   query->from = page->next;
   query->change = page->next_change;
   return page;
 }
 
-void read_pages(Side& source, kv::FeedQuery query, Cluster& standby, bool ends_with_auth,
-                PageQueue* queue, Monitor* monitor) {
-  for (;;) {
+void read_pages(Side& source, kv::FeedQuery query, Side& standby, bool ends_with_auth,
+                const IdlePause& idle_pause, PageQueue* queue, Monitor* monitor) {
+  for (Clock::time_point changed = Clock::now();;) {
     Clock::time_point asked = Clock::now();
     // The lag counts from the primary, so it includes that of the source.
     if (!source.status().is_primary()) {
@@ -124,7 +151,11 @@ void read_pages(Side& source, kv::FeedQuery query, Cluster& standby, bool ends_w
     }
     monitor->on_head(asked, page->head);
     monitor->compacted_revision = page->compacted_revision;
-    std::chrono::milliseconds pause = page->records.empty() ? kIdlePause : kBusyPause;
+    if (!page->records.empty()) changed = Clock::now();
+    const std::chrono::milliseconds idle(milliseconds_since(changed) / kIdleReads);
+    std::chrono::milliseconds pause = page->records.empty()
+                                          ? std::max(kIdlePause, std::min(idle, idle_pause.load()))
+                                          : kBusyPause;
     if (page->next_change != 0 || !page->next.includes(page->head)) pause = {};
     if (!queue->push(std::move(*page), pause)) return;
   }
@@ -144,7 +175,7 @@ Failure copy_up_to(std::optional<kv::FeedPosition>* goal, Source& source, Side& 
   PageWriter writer(&standby);
   kv::FeedQuery query = query_for(standby);
   do {
-    client::Result<kv::FeedPage> page = read_next(source, &query, standby.cluster());
+    client::Result<kv::FeedPage> page = read_next(source, &query, standby);
     if (!page) return page.error();
     if (!*goal) *goal = page->head;
     if (Failure failed = writer.write(std::move(*page))) return failed;
@@ -167,15 +198,15 @@ Failure catch_up(Source& source, Side& standby) {
   }
 }
 
-Error pump(Side& source, Side& standby, bool ends_with_auth, const client::CancelToken& cancel,
-           Monitor* monitor) {
+Error pump(Side& source, Side& standby, bool ends_with_auth, const IdlePause& idle_pause,
+           const client::CancelToken& cancel, Monitor* monitor) {
   client::Result<Side> readers_standby = Side::open(standby.options(), cancel);
   if (!readers_standby) return readers_standby.error();
   PageQueue queue;
   PageWriter writer(&standby);
   const std::jthread reader([&] {
-    read_pages(source, query_for(standby), readers_standby->cluster(),
-               ends_with_auth && !source.options().is_etcd, &queue, monitor);
+    read_pages(source, query_for(standby), *readers_standby,
+               ends_with_auth && !source.options().is_etcd, idle_pause, &queue, monitor);
   });
   Failure failed;
   while (!failed) failed = write_next(&queue, &writer, monitor);

@@ -15,10 +15,13 @@ inline bool needs_base(const Error& error) {
 // part of the work.
 Failure catch_up(Source& source, Side& standby);
 
+// The pause between two reads of a feed that has long been idle, if that is above the usual one.
+using IdlePause = std::atomic<std::chrono::milliseconds>;
+
 // Follows the source until an error.  One thread reads pages while another applies them.  Cancels
 // `cancel`, which must be the token of both sides.  With `ends_with_auth`, it copies no change
 // that the source has made with auth on.
-Error pump(Side& source, Side& standby, bool ends_with_auth, const client::CancelToken& cancel,
-           Monitor* monitor);
+Error pump(Side& source, Side& standby, bool ends_with_auth, const IdlePause& idle_pause,
+           const client::CancelToken& cancel, Monitor* monitor);
 
 }  // namespace kvstore::mirror

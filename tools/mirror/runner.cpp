@@ -2,16 +2,13 @@
 
 #include <algorithm>
 #include <condition_variable>
-#include <future>
 
 #include <fmt/format.h>
 
-#include "common/metrics_server.hpp"
 #include "lib/setup_errors.hpp"
 #include "mirror/base_copy.hpp"
 #include "mirror/etcd_switch.hpp"
 #include "mirror/pairing.hpp"
-#include "mirror/pump.hpp"
 #include "mirror/verify.hpp"
 
 namespace kvstore::mirror {
@@ -22,17 +19,12 @@ using namespace std::chrono_literals;
 constexpr auto kReportInterval = 1s;
 constexpr auto kReportTimeout = 3s;
 constexpr auto kRetryPause = 1s;
+// The nodes of a new keyspace start one after another.
+constexpr auto kNewKeyspacePause = 50ms;
+// Each attempt of a keyspace that fails for good has its logins, and may compare all keys.
+constexpr auto kRefusalPause = 5s;
 // A base that the standby has no room for must not be downloaded again and again.
 constexpr auto kNoSpacePause = 30s;
-
-// Returns an error after which the mirror looks at both clusters again.
-Error waiting(std::string why) {
-  return {client::ErrorKind::kNoLeader, "waiting", std::move(why)};
-}
-
-Error look_again() {
-  return refusal("the roles have changed", "mirror_changed");
-}
 
 bool is_permanent(const Error& error) {
   using enum client::ErrorKind;
@@ -67,6 +59,8 @@ kv::Strings disjoint(kv::Strings prefixes) {
   return kept;
 }
 
+}  // namespace
+
 // work() makes attempts.  Each begins with new connections and with the roles that the clusters
 // have stored, so it does not matter how the previous one ended.  Another thread calls report().
 class Runner {
@@ -76,19 +70,27 @@ class Runner {
   }
 
   Failure work() {
+    const Clock::time_point began = Clock::now();
     std::string last_code;
-    for (std::chrono::seconds pause{0}; begin_attempt(pause);) {
+    for (std::chrono::milliseconds pause{0}; begin_attempt(pause);) {
       Error error = attempt();
       pause = {};
       // A request has no user if a base, also that of another mirror, turns auth on while it runs.
       const bool is_repeated = std::exchange(last_code, error.code) == error.code;
       if (error.code == "unauthenticated" && !is_repeated) continue;
       if (error.code == "mirror_changed" || is_interrupted_) continue;
+      if (options_.part && error.code == "keyspace_not_found" &&
+          Clock::now() < began + kRetryPause) {
+        pause = kNewKeyspacePause;
+        continue;
+      }
       monitor_.set_error(error.message);
-      if (is_permanent(error) && !may_pass(error)) return error;
+      const bool is_refused = is_permanent(error) && !may_pass(error);
+      if (is_refused && !options_.part) return error;
       monitor_.set_activity(error.message);
-      lacks_space_ = error.code == "no_space";
-      pause = lacks_space_ ? kNoSpacePause : kRetryPause;
+      pause = lacks_space_ && error.code == "no_space" ? kNoSpacePause
+              : is_refused                             ? kRefusalPause
+                                                       : kRetryPause;
       for (auto* servers : {&options_.from.client.servers, &options_.to.client.servers})
         std::rotate(servers->begin(), servers->begin() + 1, servers->end());
     }
@@ -110,7 +112,7 @@ class Runner {
     lock.unlock();
     if (claim == nullptr) return;
     const Failure failed =
-        claim->standby.take(kv::ReportStep{claim->version, monitor_.report(), stops});
+        claim->standby.take(kv::ReportStep{claim->version, report_for(claim->level), stops});
     lock.lock();
     if (!failed || claim != claim_) return;
     if (!failed->code.starts_with("mirror_") && failed->kind != client::ErrorKind::kUnauthenticated)
@@ -123,15 +125,22 @@ class Runner {
  private:
   struct Claim {
     Cluster standby;
-    uint64_t version;
+    uint64_t version, level;
   };
+
+  kv::MirrorReport report_for(uint64_t feature_level) const {
+    kv::MirrorReport report = monitor_.report();
+    if (options_.complete_report) options_.complete_report(&report);
+    if (feature_level < kv::kWholeStandbyLevel) report.missing.clear();
+    return report;
+  }
 
   bool may_pass(const Error& error) {
     return has_reached_both_ && (is_foreign(error) || grace_.covers(error, options_.from.client) ||
                                  grace_.covers(error, options_.to.client));
   }
 
-  bool begin_attempt(std::chrono::seconds pause) {
+  bool begin_attempt(std::chrono::milliseconds pause) {
     std::unique_lock lock(mutex_);
     if (stopped_.wait_for(lock, pause, [this] { return is_stopped_; })) return false;
     cancel_ = client::CancelToken();
@@ -165,7 +174,8 @@ class Runner {
     const auto& [action, source, target] = pairing;
     if (action == kFence) return fence(target, source);
     if (action == kReverse)
-      return target.take(kv::reverse_step(source.status(), target.status())).value_or(look_again());
+      return target.take(kv::reverse_step(source.status(), target.status()))
+          .value_or(roles_changed());
     if (source.status().role == kv::MirrorRole::kCopying)
       return waiting("the source is still waiting for its own first copy");
     if (Failure failed = check_encryption(source, target)) return *failed;
@@ -178,14 +188,9 @@ class Runner {
     const client::Result<bool> is_ahead =
         action == kDiverged ? true : has_keys_after_fork(source, target);
     if (!is_ahead) return is_ahead.error();
-    if (*is_ahead) {
-      const client::Result<bool> may_replace =
-          options_.force ? true : has_only_empty_base(source, target);
-      if (!may_replace) return may_replace.error();
-      return *may_replace ? start(pairing) : diverged(source, target);
-    }
+    if (*is_ahead) return restart(pairing);
     if (const auto step = kv::update_step(source.status(), target.status()))
-      return target.cluster().take(*step).value_or(look_again());
+      return target.cluster().take(*step).value_or(roles_changed());
     if (options_.force && target.status().role == kv::MirrorRole::kStandby) {
       // The feed does not detect every difference.
       Failure failed = monitor_.has_diverged ? recheck_divergence(source, target)
@@ -199,20 +204,38 @@ class Runner {
       }
       if (failed && !needs_base(*failed)) return *failed;
     }
-    if (std::exchange(options_.force, false)) return look_again();
+    if (std::exchange(options_.force, false)) return roles_changed();
     return copy(source, target);
+  }
+
+  // Without --force, the server accepts this only if the standby is still unused.  That happens if
+  // the end of a chain starts first, and copies an empty source that then becomes a standby too.
+  Error restart(const Pairing& pairing) {
+    const auto& [action, source, target] = pairing;
+    if (options_.force) return start(pairing);
+    const client::Result<bool> is_empty =
+        action == kv::Pairing::Action::kDiverged && source.status().follows()
+            ? has_had_no_keys(target)
+            : false;
+    if (!is_empty) return is_empty.error();
+    Error error = *is_empty ? start(pairing) : diverged(source, target);
+    return error.code == "mirror_diverged" ? diverged(source, target) : error;
   }
 
   Error start(const Pairing& pairing) {
     const auto& [action, source, target] = pairing;
-    const client::Result<kv::FollowStep> step = first_step(pairing, options_);
+    client::Result<kv::FollowStep> step = first_step(pairing, options_);
     if (!step) return step.error();
+    const client::Result<bool> is_whole =
+        options_.starts_whole ? options_.starts_whole(source, target) : false;
+    if (!is_whole) return is_whole.error();
+    step->is_whole = *is_whole;
     Failure failed = target.status().report.mirror.empty() ? Failure() : claim(target);
     if (!failed) failed = source.source().prepare_base();
     if (!failed) failed = target.cluster().take(*step);
     if (!failed) failed = target.refresh();
     if (failed || target.status().version != step->version + 1)
-      return failed.value_or(look_again());
+      return failed.value_or(roles_changed());
     options_.force = false;
     failed = claim(target);
     return failed ? *failed : copy(source, target);
@@ -227,13 +250,17 @@ class Runner {
           !risk.empty() && !options_.allows_open_raft_port && !std::exchange(has_warned_, true))
         monitor_.set_activity("warning: " + risk);
       monitor_.set_activity("copying changes " + route);
-      Error error = pump(source, standby, guards_open_copy_, cancel_, &monitor_);
+      lacks_space_ = false;
+      static const IdlePause kUsualPause;
+      Error error =
+          pump(source, standby, guards_open_copy_,
+               options_.part ? *options_.part->idle_pause : kUsualPause, cancel_, &monitor_);
       // A later compaction of the source must not hide this.
       if (error.code == "mirror_diverged") monitor_.has_diverged = true;
       needs_base_ = needs_base(error);
       if (!needs_base_) return error;
       monitor_.set_activity("the standby needs a new base: " + error.message);
-      return look_again();
+      return roles_changed();
     }
     if (status.role == kv::MirrorRole::kCopying && !status.peer.own_rules) {
       if (Failure failed = check_raft_port(source, standby, options_)) return *failed;
@@ -255,7 +282,8 @@ class Runner {
       next_line = Clock::now() + 5s;
     });
     monitor_.copied_bytes = 0;
-    return failed.value_or(look_again());
+    lacks_space_ = failed && failed->code == "no_space";
+    return failed.value_or(roles_changed());
   }
 
   Failure recheck_divergence(Side& source, Side& standby) {
@@ -304,7 +332,8 @@ class Runner {
   Failure claim(Side& standby) {
     const kv::MirrorStatus& status = standby.status();
     monitor_.on_standby(status);
-    Failure failed = standby.cluster().take(kv::ReportStep{status.version, monitor_.report()});
+    Failure failed =
+        standby.cluster().take(kv::ReportStep{status.version, report_for(status.feature_level)});
     if (failed && failed->code == "mirror_running") {
       if (!rivals_report_ms_) rivals_report_ms_ = status.report_log_time_ms;
       // A mirror that was killed may have had one report on its way.
@@ -319,7 +348,8 @@ class Runner {
     client::Result<client::Client> client = client::Client::create(options);
     if (!client) return client.error();
     const std::lock_guard lock(mutex_);
-    claim_ = std::make_shared<Claim>(Claim{Cluster(std::move(*client)), status.version});
+    claim_ = std::make_shared<Claim>(
+        Claim{Cluster(std::move(*client)), status.version, status.feature_level});
     return std::nullopt;
   }
 
@@ -330,7 +360,7 @@ class Runner {
   bool has_reached_both_ = false;
   bool guards_open_copy_ = false;  // the source must not have auth on
   bool has_warned_ = false;        // of an open Raft port
-  bool lacks_space_ = false;
+  bool lacks_space_ = false;       // for a base
   std::optional<uint64_t> rivals_report_ms_;
 
   std::mutex mutex_;
@@ -341,26 +371,27 @@ class Runner {
   std::shared_ptr<Claim> claim_;
 };
 
-}  // namespace
+PairMirror::PairMirror(RunOptions options, Log log)
+    : monitor_(std::move(log)),
+      runner_(std::make_unique<Runner>(std::move(options), &monitor_)),
+      outcome_(std::async(std::launch::async, [this] {
+        std::future<Failure> work = std::async(std::launch::async, &Runner::work, runner_.get());
+        while (work.wait_for(kReportInterval) != std::future_status::ready)
+          runner_->report(/*stops=*/false);
+        runner_->report(/*stops=*/true);
+        return work.get();
+      })) {}
 
-Failure run_mirror(const RunOptions& options, const Log& log,
-                   const std::function<bool()>& must_stop) {
-  Monitor monitor(log);
-  const auto metrics =
-      tools::MetricsServer::start(options.metrics_address, [&] { return monitor.metrics_text(); });
-  if (!metrics) return refusal(metrics.status().message());
-  Runner runner(options, &monitor);
-  std::future<Failure> work = std::async(std::launch::async, &Runner::work, &runner);
-  for (Clock::time_point due = Clock::now();
-       !must_stop() && work.wait_for(100ms) != std::future_status::ready;) {
-    if (Clock::now() < due) continue;
-    due = Clock::now() + kReportInterval;
-    runner.report(/*stops=*/false);
-  }
-  runner.stop();
-  Failure failed = work.get();
-  runner.report(/*stops=*/true);
-  return failed;
+PairMirror::~PairMirror() {
+  stop();
+}
+
+void PairMirror::stop() {
+  runner_->stop();
+}
+
+bool PairMirror::has_ended(std::chrono::milliseconds wait) const {
+  return outcome_.wait_for(wait) == std::future_status::ready;
 }
 
 }  // namespace kvstore::mirror

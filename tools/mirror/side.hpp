@@ -1,6 +1,7 @@
 // The two clusters of a mirror, and what their roles say about each other.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -9,11 +10,16 @@
 
 namespace kvstore::mirror {
 
+// Returns once `keyspace` has the cluster users of this revision of its source's access rules.
+using UsersCopier = std::function<Failure(uint64_t revision, Cluster& keyspace)>;
+
 struct SideOptions {
   client::ClientOptions client;
   bool is_etcd = false;
   std::shared_ptr<EtcdContext> etcd = {};  // required for etcd
   bool allows_plaintext = false;           // its values may go to a place without encryption
+  // It precedes all changes that are copied to this side, so that no revoked user sees later ones.
+  UsersCopier copy_users = [](uint64_t, Cluster&) { return Failure(); };
 
   // Returns the servers and the keyspace, for messages.
   std::string address() const;
@@ -27,6 +33,8 @@ class Side {
   Failure refresh();
 
   const SideOptions& options() const { return options_; }
+  // Without the cluster id that open() has found, and with a login that it has not needed.
+  const SideOptions& given_options() const { return given_options_; }
   std::string address() const { return options_.address(); }
   const kv::MirrorSide& status() const { return status_; }
   Source& source() { return *source_; }
@@ -49,10 +57,10 @@ class Side {
   }
 
  private:
-  explicit Side(SideOptions options) : options_(std::move(options)) {}
+  explicit Side(SideOptions options) : options_(options), given_options_(std::move(options)) {}
   Failure connect(const client::CancelToken& cancel);
 
-  SideOptions options_;
+  SideOptions options_, given_options_;
   std::unique_ptr<Cluster> cluster_;
   std::unique_ptr<etcd::Client> etcd_;
   std::unique_ptr<Source> source_;

@@ -1,9 +1,13 @@
 #include "mirror/switchover.hpp"
 
 #include <algorithm>
+#include <set>
+#include <thread>
 
 #include <fmt/format.h>
 
+#include "mirror/catalog_copy.hpp"
+#include "mirror/cluster_users.hpp"
 #include "mirror/etcd_context.hpp"
 #include "mirror/etcd_switch.hpp"
 #include "mirror/pump.hpp"
@@ -13,6 +17,7 @@ namespace {
 
 // Each round copies what arrived during the previous one, so that little is left for the pause.
 constexpr int kCatchUpRounds = 2;
+constexpr std::chrono::milliseconds kFirstCopyPause{50};
 
 Failure check_switch(const Side& from, const Side& to) {
   const kv::MirrorStatus& source = from.status();
@@ -41,85 +46,254 @@ Failure check_switch(const Side& from, const Side& to) {
   return std::nullopt;
 }
 
-client::Result<Side> open_default(const Side& side) {
-  SideOptions options = side.options();
-  options.client.keyspace = "default";
-  options.client.cluster.clear();
-  return Side::open(options);
+// Finds every reason for a refusal while the source still works, and leaves little to copy.
+Failure prepare(Side& from, Side& to) {
+  Failure failed = check_permission(to);
+  if (!failed) failed = check_permission(from);
+  if (const auto step = kv::update_step(from.status(), to.status()); step && !failed)
+    failed = to.take(*step);
+  for (int round = 0; round < kCatchUpRounds && !failed; round++)
+    failed = catch_up(from.source(), to);
+  return failed ? failed : check_can_write(from, to);
 }
 
-// The revocations of cluster users travel with `default`, whose mirror may be behind.
-Failure catch_up_users(Side& from, Side& to) {
-  if (!has_cluster_root(from) || !has_cluster_root(to)) return std::nullopt;
-  client::Result<Side> source = open_default(from);
-  client::Result<Side> target = source ? open_default(to) : source.error();
-  Failure failed = !target ? target.error() : Failure();
-  if (!failed && target->follows(*source) && !target->status().peer.own_rules)
-    failed = catch_up(source->source(), *target);
-  if (failed) failed->message = "cannot copy the cluster users in 'default': " + failed->message;
-  return failed;
+void warn_of_auth(const Side& from, const Side& to, const Log& log) {
+  if (from.status().auth_on == to.status().auth_on) return;
+  const bool secures = to.status().auth_on;
+  log(fmt::format("Warning: auth is on in {}, but anyone can read the keys in {}.",
+                  (secures ? to : from).address(), (secures ? from : to).address()));
 }
 
-Failure switch_kvstore(Side& from, Side& to, const Log& log) {
-  if (from.status().is_primary()) {
-    Failure failed = check_permission(to);
-    if (!failed) failed = check_permission(from);
-    if (const auto step = kv::update_step(from.status(), to.status()); step && !failed)
-      failed = to.take(*step);
-    if (!failed) failed = catch_up_users(from, to);
-    for (int round = 0; round < kCatchUpRounds && !failed; round++)
-      failed = catch_up(from.source(), to);
-    if (!failed) failed = check_can_write(from, to);
-    if (failed || (failed = from.take(kv::demote_step(to.status(), from.status())))) return failed;
-    // The status is newer than the step, and its handover must be that of this switch.
-    if (from.status().role != kv::MirrorRole::kDemoted || !from.has_peer(to))
-      return refusal("the role of the source has changed", "mirror_changed");
-    log(fmt::format("{} refuses writes after revision {}.", from.address(),
-                    from.status().handover.revision));
-    log("If this command is interrupted, run it again.");
+// A keyspace must not leave the other keyspaces of a whole standby behind.
+Failure check_separable(Side& from, Side& to) {
+  client::Result<Side> home = Side::open(options_of_default(to));
+  if (!home || !home->status().is_whole || !home->status().follows()) return std::nullopt;
+  SideOptions options = options_of_default(from);
+  options.client.keyspace.clear();
+  client::Result<Site> source = Site::open(options);
+  if (!source || !home->follows(source->home()) || source->names().empty()) return std::nullopt;
+  return refusal(
+      "the standby is a copy of the whole cluster, whose keyspaces switch together: omit "
+      "--keyspace and KVSTORE_KEYSPACE");
+}
+
+class Switch {
+ public:
+  Switch(Sites& sites, std::chrono::milliseconds patience, const Log& log)
+      : sites_(sites),
+        from_(sites.from.home()),
+        to_(sites.to.home()),
+        patience_(patience),
+        log_(log) {}
+
+  Failure run();
+  void warn_of_rules() const;
+
+ private:
+  struct Pair {
+    std::string name;  // empty for the first one
+    Side &from, &to;
+  };
+
+  bool has_moved() const { return to_.has_left(from_, kv::Promotion::kSwitch); }
+  Failure attempt();
+  Failure check(Side& from, Side& to);
+  Failure pair_keyspaces();
+  Failure await_first_copies(const kv::Strings& names) const;
+  Failure take_stages();
+  Failure take(kv::SwitchStage::Action action, const Pair& pair);
+
+  Sites& sites_;
+  Side &from_, &to_;
+  const std::chrono::milliseconds patience_;
+  const Clock::time_point deadline_ = Clock::now() + patience_;
+  const Log& log_;
+  std::vector<Pair> pairs_;
+  std::mutex mutex_;
+  std::set<std::string> prepared_;  // by the source's cluster id
+};
+
+Failure Switch::run() {
+  for (;;) {
+    Failure failed = attempt();
+    if (!failed) return failed;
+    if (failed->code == "mirror_changed") {
+      if (Clock::now() < deadline_ || !from_.status().is_primary() || pairs_.size() <= 1) continue;
+      return refusal("the keyspaces of the source keep changing: try again when they do not");
+    }
+    if (failed->code == "waiting" && Clock::now() < deadline_) {
+      std::this_thread::sleep_for(kFirstCopyPause);
+      continue;
+    }
+    // A keyspace may have been deleted meanwhile, on whichever side is the primary.
+    Site& primary = has_moved() ? sites_.to : sites_.from;
+    const uint64_t version = primary.view().catalog_version;
+    if (pairs_.empty() || Clock::now() >= deadline_ || primary.refresh() ||
+        primary.view().catalog_version == version)
+      return failed;
   }
-  const Failure failed = catch_up(from.source(), to);
-  return failed ? failed : promote_at(to, from.status().handover);
 }
 
-void warn_of_rules(const Side& from, const Side& to, const Log& log) {
-  if (from.status().auth_on != to.status().auth_on) {
-    const bool secures = to.status().auth_on;
-    log(fmt::format("Warning: auth is on in {}, but anyone can read the keys in {}.",
-                    (secures ? to : from).address(), (secures ? from : to).address()));
+Failure Switch::attempt() {
+  pairs_.clear();
+  if (Failure failed = refresh_both(to_, from_)) return failed;
+  if (from_.options().is_etcd) {
+    Failure failed = has_moved() ? Failure() : check_switch(from_, to_);
+    if (!failed && !has_moved()) failed = switch_etcd(from_, to_, patience_, log_);
+    if (failed || (failed = refresh_both(to_, from_))) return failed;
+    return finish_etcd_switch(from_, to_);
   }
-  if (to.status().peer.own_rules)
-    log("Warning: users, roles and namespaces are not copied between these clusters.");
-  if (const std::string risk = warning_of_raft_port(to); !risk.empty())
-    log("Warning: " + risk + ".");
+  const bool is_cluster = sites_.from.is_cluster() && sites_.to.is_cluster();
+  Failure failed;
+  if (!is_cluster && from_.status().is_primary() && to_.follows(from_)) {
+    failed = check_separable(from_, to_);
+    if (!failed) failed = catch_up_users(from_, to_);
+  }
+  if (failed || (failed = check(from_, to_))) return failed;
+  pairs_.push_back({"", from_, to_});
+  if (is_cluster && (failed = pair_keyspaces())) return failed;
+  return take_stages();
 }
 
-Failure try_switch(Side& from, Side& to, std::chrono::milliseconds patience, const Log& log) {
-  Failure failed = refresh_both(to, from);
-  if (!failed && !to.has_left(from, kv::Promotion::kSwitch)) {
-    failed = check_switch(from, to);
-    if (!failed) failed = check_encryption(from, to);
-    if (!failed)
-      failed = from.options().is_etcd ? switch_etcd(from, to, patience, log)
-                                      : switch_kvstore(from, to, log);
+// Only a keyspace that is new since the last attempt needs the slow checks.
+Failure Switch::check(Side& from, Side& to) {
+  if (to.has_left(from, kv::Promotion::kSwitch)) return std::nullopt;
+  if (Failure failed = check_switch(from, to)) return failed;
+  std::unique_lock lock(mutex_);
+  const bool is_prepared = prepared_.contains(from.status().cluster_id);
+  lock.unlock();
+  if (is_prepared) return catch_up(from.source(), to);
+  Failure failed = check_encryption(from, to);
+  if (failed || (from.status().is_primary() && (failed = prepare(from, to)))) return failed;
+  lock.lock();
+  prepared_.insert(from.status().cluster_id);
+  return std::nullopt;
+}
+
+Failure Switch::await_first_copies(const kv::Strings& names) const {
+  if (names.empty()) return std::nullopt;
+  const bool has_mirror = to_.status().is_whole && to_.status().has_running_mirror();
+  const std::string lack =
+      fmt::format("{} has no complete copy of {}", to_.address(), keyspaces_text(names));
+  if (has_mirror) return waiting(lack + " yet: see 'mirror status'");
+  return refusal(lack + (to_.status().is_whole ? ": let 'mirror run' finish it"
+                                               : ": start 'mirror run' without --keyspace, or pass "
+                                                 "--keyspace default to switch only that"));
+}
+
+Failure Switch::pair_keyspaces() {
+  Site &source = sites_.from, &target = sites_.to;
+  Failure failed = target.refresh();
+  if (failed || (failed = source.refresh())) return failed;
+  if (to_.follows(from_)) {
+    if (!can_be_whole(source, target)) {
+      if (source.names().empty()) return std::nullopt;
+      return refusal(
+          fmt::format("below feature level {}, each keyspace switches alone: pass --keyspace for "
+                      "'default' and for {}",
+                      kv::kWholeStandbyLevel, keyspaces_text(source.names())));
+    }
+    if (!to_.status().is_whole && (failed = await_first_copies(missing_keyspaces(source, target))))
+      return failed;
+    failed = copy_catalog(source, target, /*force=*/false);
+    // Keyspaces that only the target has are no reason to keep a plain pair from switching.
+    if (failed && failed->code == "own_keyspaces" && !to_.status().is_whole &&
+        source.names().empty())
+      return std::nullopt;
+    if (failed || (failed = target.refresh())) return failed;
+  } else if (!to_.status().is_whole) {
+    if (source.names().empty()) return std::nullopt;
+    return refusal("only 'default' has switched: pass --keyspace for " +
+                   keyspaces_text(source.names()));
   }
-  if (failed || (failed = refresh_both(to, from))) return failed;
-  if (from.options().is_etcd) return finish_etcd_switch(from, to);
-  if (from.status().is_primary())
-    return refusal(from.address() + " was promoted again meanwhile: see 'mirror status'");
-  const bool must_follow =
-      from.status().role == kv::MirrorRole::kDemoted && to.has_left(from, kv::Promotion::kSwitch);
-  return must_follow ? from.take(kv::reverse_step(to.status(), from.status())) : Failure();
+  kv::Strings paired, incomplete;
+  for (const kv::SiteKeyspace& keyspace : source.view().keyspaces) {
+    // After the promotion, the new primary may have deleted it.
+    if (target.view().partner_of(keyspace) != nullptr) {
+      paired.push_back(keyspace.name);
+    } else if (!has_moved()) {
+      incomplete.push_back(keyspace.name);
+    }
+  }
+  if ((failed = target.read(paired, &source)) || (failed = source.read(paired, &target)))
+    return failed;
+  std::erase_if(paired, [&](const std::string& name) {
+    const kv::MirrorSide &its = source.side(name).status(), &copy = target.side(name).status();
+    if (copy.role == kv::MirrorRole::kCopying) incomplete.push_back(name);
+    // The new primary has created it.
+    return copy.role == kv::MirrorRole::kCopying ||
+           (has_moved() && copy.is_primary() && its.follows());
+  });
+  for (const std::string& name : paired)
+    pairs_.push_back({name, source.side(name), target.side(name)});
+  failed =
+      in_parallel(paired, [&](size_t i) { return check(pairs_[i + 1].from, pairs_[i + 1].to); });
+  return failed ? failed : await_first_copies(incomplete);
+}
+
+Failure Switch::take_stages() {
+  std::vector<kv::SwitchPair> statuses;
+  for (const Pair& pair : pairs_) statuses.push_back({pair.from.status(), pair.to.status()});
+  while (const std::optional<kv::SwitchStage> stage = kv::next_switch_stage(statuses)) {
+    kv::Strings names;
+    for (const size_t i : stage->pairs) names.push_back(pairs_[i].name);
+    if (Failure failed = in_parallel(
+            names, [&](size_t i) { return take(stage->action, pairs_[stage->pairs[i]]); }))
+      return failed;
+  }
+  for (const Pair& pair : pairs_) {
+    if (!pair.to.status().is_primary() || pair.from.status().is_primary())
+      return refusal(
+          fmt::format("the roles of {} have changed again meanwhile: see 'mirror status'",
+                      pair.from.address()));
+  }
+  return std::nullopt;
+}
+
+Failure Switch::take(kv::SwitchStage::Action action, const Pair& pair) {
+  using enum kv::SwitchStage::Action;
+  const auto& [name, from, to] = pair;
+  if (action == kPromote) return promote_at(to, from.status().handover);
+  if (action == kReverse) return from.take(kv::reverse_step(to.status(), from.status()));
+  if (action != kDemote) {
+    const Failure failed = action == kDrain
+                               ? catch_up(from.source(), to)
+                               : await_users(to.cluster(), to_.status().rules_revision);
+    return failed ? failed : to.refresh();
+  }
+  kv::DemoteStep step = kv::demote_step(to.status(), from.status());
+  // The status may be newer than the list from which the pairs were made.
+  if (step.is_whole && sites_.from.is_cluster())
+    step.catalog_version = sites_.from.view().catalog_version;
+  if (Failure failed = from.take(step)) return failed;
+  // The status is newer than the step, and its handover must be that of this switch.
+  if (from.status().role != kv::MirrorRole::kDemoted || !from.has_peer(to)) return roles_changed();
+  if (!name.empty()) return std::nullopt;
+  log_(fmt::format("{} refuses writes after revision {}.", from.address(),
+                   from.status().handover.revision));
+  log_("If this command is interrupted, run it again.");
+  return std::nullopt;
+}
+
+void Switch::warn_of_rules() const {
+  warn_of_auth(from_, to_, log_);
+  for (const Pair& pair : pairs_) {
+    if (!pair.name.empty() && from_.status().auth_on == to_.status().auth_on)
+      warn_of_auth(pair.from, pair.to, log_);
+  }
+  if (to_.status().peer.own_rules)
+    log_("Warning: users, roles and namespaces are not copied between these clusters.");
+  if (const std::string risk = warning_of_raft_port(to_); !risk.empty())
+    log_("Warning: " + risk + ".");
 }
 
 }  // namespace
 
-Failure switch_over(Side& from, Side& to, std::chrono::milliseconds patience, const Log& log) {
-  Failure failed;
-  do {
-    failed = try_switch(from, to, patience, log);
-  } while (failed && failed->code == "mirror_changed");
-  if (!failed) warn_of_rules(from, to, log);
+Failure switch_over(Sites& sites, std::chrono::milliseconds patience, const Log& log) {
+  const Side &from = sites.from.home(), &to = sites.to.home();
+  Switch planned(sites, patience, log);
+  Failure failed = planned.run();
+  if (!failed) planned.warn_of_rules();
   if (!failed && to.status().feature_level < kv::kLineageLevel)
     log("Warning: older servers do not report a full quota. Check that the new primary takes "
         "puts.");

@@ -18,6 +18,8 @@ constexpr uint8_t kCatalogFormat = 1;
 constexpr uint8_t kCatalogFormatWithPredecessors = 2;
 constexpr uint8_t kCatalogFormatWithDeletions = 3;
 constexpr uint8_t kCatalogFormatWithWantedReplicas = 4;
+constexpr uint8_t kCatalogFormatWithOrigins = 5;
+constexpr size_t kClusterLabelBytesMax = 64;
 enum KeyspaceFlags : uint8_t {
   kIsRestored = 1,
   kStaysEmpty = 2,
@@ -25,11 +27,15 @@ enum KeyspaceFlags : uint8_t {
   kGrows = 8,
   kIsPinned = 16,
   kHasRulesRevision = 32,
-  kAllKeyspaceFlags = 63
+  kHasOrigin = 64,
+  kAllKeyspaceFlags = 127
 };
 
 // Returns the oldest format that can hold it.
 uint8_t format_of(const Catalog& catalog) {
+  if (!catalog.source.empty() ||
+      std::ranges::any_of(catalog.keyspaces, [](const Keyspace& k) { return !k.origin.empty(); }))
+    return kCatalogFormatWithOrigins;
   if (std::ranges::any_of(catalog.keyspaces,
                           [](const Keyspace& k) { return k.wanted != 0 || k.rules_revision != 0; }))
     return kCatalogFormatWithWantedReplicas;
@@ -55,6 +61,7 @@ void encode_keyspace(const Keyspace& keyspace, Encoder* e) {
                              (quota.stays_empty ? kStaysEmpty : 0) |
                              (keyspace.wanted != 0 ? kHasWanted : 0) |
                              (keyspace.rules_revision != 0 ? kHasRulesRevision : 0) |
+                             (!keyspace.origin.empty() ? kHasOrigin : 0) |
                              (keyspace.grows ? kGrows : 0) | (keyspace.is_pinned ? kIsPinned : 0)));
   if (keyspace.wanted != 0) e->u8(static_cast<uint8_t>(keyspace.wanted));
   for (const uint64_t number : {quota.version, quota.keys_max, quota.bytes_max}) e->varint(number);
@@ -66,6 +73,7 @@ void encode_keyspace(const Keyspace& keyspace, Encoder* e) {
   e->u8(static_cast<uint8_t>(keyspace.auth_mode));
   e->bytes(keyspace.root_password_hash);
   if (keyspace.rules_revision != 0) e->varint(keyspace.rules_revision);
+  if (!keyspace.origin.empty()) e->bytes(keyspace.origin);
 }
 
 ReplicaInfo decode_replica(Decoder* d) {
@@ -104,6 +112,7 @@ Keyspace decode_keyspace(Decoder* d) {
   keyspace.auth_mode = static_cast<kv::auth::Mode>(d->u8());
   keyspace.root_password_hash = d->bytes();
   if ((flags & kHasRulesRevision) != 0 && (keyspace.rules_revision = d->varint()) == 0) d->fail();
+  if ((flags & kHasOrigin) != 0 && !is_cluster_label(keyspace.origin = d->bytes())) d->fail();
   if (!validate_keyspace_name(keyspace.name).ok() || keyspace.cluster == wire::ClusterId{} ||
       keyspace.staying() == 0 || keyspace.founders.voter_count() == 0 ||
       keyspace.auth_mode > kv::auth::Mode::kOn)
@@ -192,6 +201,10 @@ Result<CatalogPtr> Catalog::decode(const kv::CatalogRecord& record) {
     for (uint64_t n = d.count(); n != 0 && d.ok(); n--)
       catalog->predecessors.push_back(decode_keyspace(&d));
   }
+  if (format == kCatalogFormatWithOrigins) {
+    catalog->source = d.bytes();
+    catalog->source_version = d.varint();
+  }
   if (!d.done() || format != format_of(*catalog) || !is_consistent(*catalog))
     return corrupt("the catalog of keyspaces is damaged");
   return CatalogPtr(std::move(catalog));
@@ -210,6 +223,10 @@ std::string Catalog::encode() const {
   for (const raft::NodeId node : drained) e.u64(node.value);
   if (format != kCatalogFormat) e.varint(predecessors.size());
   for (const Keyspace& old : predecessors) encode_keyspace(old, &e);
+  if (format == kCatalogFormatWithOrigins) {
+    e.bytes(source);
+    e.varint(source_version);
+  }
   return out;
 }
 
@@ -258,6 +275,10 @@ size_t Catalog::replicas_on(raft::NodeId node) const {
       count += static_cast<size_t>(std::ranges::count(keyspace.replicas, node, &ReplicaInfo::node));
   }
   return count;
+}
+
+bool is_cluster_label(const std::string& text) {
+  return is_valid_label(text, kClusterLabelBytesMax);
 }
 
 Status validate_keyspace_name(Bytes name) {

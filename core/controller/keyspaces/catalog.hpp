@@ -54,6 +54,9 @@ struct Keyspace {
   std::string root_password_hash;
   // From that level: the revision of those rules when its group began.  It takes no older users.
   uint64_t rules_revision = 0;
+  // Pairs it with its copies at other sites, and outlasts a recovery: the cluster id with which it
+  // was created, wherever that was.  Empty: that is still `cluster`.
+  std::string origin;
 
   // These return null if there is no such replica.
   const ReplicaInfo* find(raft::NodeId replica) const;
@@ -65,6 +68,8 @@ struct Keyspace {
   size_t staying() const;
   // Returns true if the cluster was secured and had its cluster users when the group began.
   bool is_born_unified() const { return auth_mode != kv::auth::Mode::kOff && rules_revision != 0; }
+  // Returns true if it may have been created by a mirror, whose first step gives it its role.
+  bool is_copy() const { return !origin.empty() && !is_restored; }
   // Returns how many replicas it should have while this many nodes may get one.
   size_t wanted_among(size_t nodes) const;
   // Begins or abandons its deletion on the condition that it is empty.
@@ -85,6 +90,9 @@ struct Catalog {
   // The earlier groups of the keyspaces that are being recovered, with only their surviving
   // replicas, the best first.  These keep their files, but do not run.
   std::vector<Keyspace> predecessors;
+  // The cluster whose catalog a mirror has last copied, and its version then.  See kv::Site.
+  std::string source;
+  uint64_t source_version = 0;
 
   // CORRUPT for anything malformed.  A record of version 0 gives an empty catalog.
   static Result<std::shared_ptr<const Catalog>> decode(const kv::CatalogRecord& record);
@@ -114,6 +122,8 @@ struct Catalog {
 };
 using CatalogPtr = std::shared_ptr<const Catalog>;
 
+// Returns true if the text can be Keyspace::origin or Catalog::source.
+bool is_cluster_label(const std::string& text);
 // INVALID unless sdk::is_keyspace_name().
 Status validate_keyspace_name(Bytes name);
 // Adds the name of the keyspace to an error.

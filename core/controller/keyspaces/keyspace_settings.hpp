@@ -15,6 +15,9 @@ class KeyspaceSettings {
   // Reports errors to `arguments`.
   explicit KeyspaceSettings(Arguments* arguments);
 
+  bool has_any() const {
+    return keys_max_ || bytes_max_ || keep_ || keep_revisions_ || keep_ms_ || history_bytes_max_;
+  }
   // Changes the settings that were given.  INVALID if they do not fit the others.
   Status apply(Keyspace* keyspace) const;
 

@@ -11,6 +11,7 @@
 
 #include "base/log.hpp"
 #include "controller/keyspaces/keyspace_settings.hpp"
+#include "kv/mirror/roles.hpp"
 #include "node/auth/documents.hpp"
 #include "node/json_bytes.hpp"
 #include "node/requests/level_check.hpp"
@@ -25,6 +26,19 @@ uint64_t cluster_rules_revision(const Context& ctx) {
   const AppliedReport& applied = ctx.applied();
   const bool has_identity = applied.rules != nullptr && applied.feature_level >= kv::kIdentityLevel;
   return has_identity ? applied.rules->revision() : 0;
+}
+
+const kv::MirrorState& role_of(const Context& ctx) {
+  static const kv::MirrorState kPrimary;
+  return ctx.applied().mirror != nullptr ? *ctx.applied().mirror : kPrimary;
+}
+
+// The mirror of a standby replaces neither a copy that has failed, nor a keyspace with own writes.
+Status check_deletable(const Context& ctx, const Keyspace& keyspace, const Survey& survey) {
+  const ReplicaInfo* leader = survey.leader_of(keyspace);
+  if (role_of(ctx).follows() && (leader == nullptr || survey.progress_of(leader->id)->is_primary))
+    return Status();
+  return role_of(ctx).check_catalog_writable();
 }
 
 // A new or restored keyspace is as protected as `default`.
@@ -103,6 +117,7 @@ void KeyspaceVerbs::create(ControlPtr control) {
   // `saved` has the settings of the backup.  Those of the request override them.
   const auto start = [=, this](ControlPtr call, const std::string& saved) {
     auto edit = [=, this](Placement* placement) {
+      if (Status s = role_of(ctx_).check_catalog_writable(); !s.ok()) return s;
       Keyspace keyspace;
       keyspace.name = name;
       Arguments defaults(saved);
@@ -132,7 +147,8 @@ void KeyspaceVerbs::update(ControlPtr control) {
   const std::optional<uint64_t> replicas = arguments.number("replicas");
   const KeyspaceSettings settings(&arguments);
   if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
-  const auto apply = [=](Placement* placement) {
+  const auto apply = [=, this](Placement* placement) {
+    if (Status s = role_of(ctx_).check_catalog_writable(); !s.ok() && settings.has_any()) return s;
     const Result<Keyspace*> keyspace = placement->find(name);
     return keyspace ? settings.apply(*keyspace) : keyspace.status();
   };
@@ -162,8 +178,10 @@ void KeyspaceVerbs::try_deletion(ControlPtr control, const Deletion& deletion) {
     const Keyspace* keyspace = catalog_->find(name);
     if (keyspace == nullptr) {
       Catalog copy = *catalog_;
-      return call->fail(placement_of(&copy).remove(name));
+      const Status own = role_of(ctx_).check_catalog_writable();
+      return call->fail(own.ok() ? placement_of(&copy).remove(name) : own);
     }
+    if (Status s = check_deletable(ctx_, *keyspace, found); !s.ok()) return call->fail(s);
     const auto silent = found.unaware_majority(*keyspace, ctx_.membership(), found, 0);
     if (!silent.empty()) {
       const Status refusal = may_serve_on(name, silent);
@@ -177,8 +195,11 @@ void KeyspaceVerbs::try_deletion(ControlPtr control, const Deletion& deletion) {
           return unaware.empty() ? Status() : deletion_unconfirmed(old.name, unaware);
         });
     if (deletion.if_empty) return remove_if_empty(std::move(call), deletion, found, deleted);
-    change(
-        std::move(call), [name](Placement* placement) { return placement->remove(name); }, deleted);
+    const auto edit = [=, this, old = *keyspace](Placement* placement) {
+      const Status allowed = check_deletable(ctx_, old, found);
+      return allowed.ok() ? placement->remove(name) : allowed;
+    };
+    change(std::move(call), edit, deleted);
   });
 }
 
@@ -186,9 +207,10 @@ void KeyspaceVerbs::try_deletion(ControlPtr control, const Deletion& deletion) {
 void KeyspaceVerbs::remove_if_empty(ControlPtr control, const Deletion& deletion,
                                     const Survey& found, const Changed& deleted) {
   const auto keys = std::make_shared<std::optional<uint64_t>>();
-  const auto edit = [=](Placement* placement) {
+  const auto edit = [=, this](Placement* placement) {
     const Result<Keyspace*> keyspace = placement->find(deletion.name);
     if (!keyspace) return keyspace.status();
+    if (Status s = check_deletable(ctx_, **keyspace, found); !s.ok()) return s;
     if (!found.has_leader(**keyspace)) return not_empty("may have keys");
     (*keyspace)->keep_empty(true);
     *keys = found.keys_under_quota(**keyspace);
@@ -232,6 +254,13 @@ void KeyspaceVerbs::start_recovery(ControlPtr control, const RecoveryRequest& re
                                    bool is_dry_run, const Survey& found) {
   const auto response = std::make_shared<std::string>();
   const auto edit = [=, this](Placement* placement) {
+    if (!role_of(ctx_).check_catalog_writable().ok()) {
+      return Status(Code::kConflict,
+                    "this cluster is not the primary: delete the keyspace, so that the mirror "
+                    "copies it again. If the primary is lost too, first run 'kvstore-client mirror "
+                    "promote --without " +
+                        request.name + "'");
+    }
     const Keyspace* current = catalog_->find(request.name);
     const Keyspace* old = catalog_->predecessor(request.name);
     const bool restores = !request.backup_node.empty();
@@ -268,6 +297,42 @@ void KeyspaceVerbs::start_recovery(ControlPtr control, const RecoveryRequest& re
   Placement placement = placement_of(&copy);
   if (Status s = edit(&placement); !s.ok()) return control->fail(s);
   control->finish(Code::kOk, {}, *response);
+}
+
+// The two versions make it a step like those of kv/mirror/steps.hpp: a late retry changes nothing.
+void KeyspaceVerbs::follow(ControlPtr control) {
+  Arguments arguments(control->json);
+  const std::optional<uint64_t> role_version = arguments.number("version");
+  const std::optional<uint64_t> catalog_version = arguments.number("catalog_version");
+  const std::optional<std::string> source = arguments.text("source");
+  const uint64_t source_version = arguments.number("source_version").value_or(0);
+  const std::optional<std::string> name = arguments.text("name"), origin = arguments.text("origin");
+  const KeyspaceSettings settings(&arguments);
+  if ((source && !is_cluster_label(*source)) || (origin && !is_cluster_label(*origin)))
+    arguments.fail("'source' and 'origin' must be cluster ids");
+  Status status = arguments.finish();
+  if (status.ok()) status = LevelCheck(ctx_, peers_).check_level(kv::kWholeStandbyLevel);
+  if (!status.ok()) return control->fail(status);
+  const auto edit = [=, this](Placement* placement) {
+    const kv::MirrorState& role = role_of(ctx_);
+    if (role.is_primary() || role.version != role_version || catalog_->version != catalog_version)
+      return kv::mirror_changed();
+    if (source) placement->set_source(*source, source_version);
+    if (!name || !origin) return name ? placement->remove(*name) : Status();
+    if (const Result<Keyspace*> existing = placement->find(*name)) {
+      (*existing)->origin = *origin;
+      return settings.apply(*existing);
+    }
+    Keyspace keyspace;
+    keyspace.name = *name;
+    keyspace.origin = *origin;
+    if (Status s = inherit_access(ctx_, &keyspace); !s.ok()) return s;
+    if (Status s = settings.apply(&keyspace); !s.ok()) return s;
+    return placement->create(std::move(keyspace), ctx_.identity().cluster, 0, {});
+  };
+  change(std::move(control), edit, [](ControlPtr call, uint64_t version, const std::string&) {
+    call->finish(Code::kOk, {}, text_of(auth::Document{{"catalog_version", version}}));
+  });
 }
 
 void KeyspaceVerbs::move(ControlPtr control) {
@@ -415,8 +480,9 @@ void KeyspaceVerbs::propose(ControlPtr control, const Edit& edit, const Changed&
   const std::string moves = moves_document(placement);
   if (catalog == *catalog_) return changed(std::move(control), catalog.version, moves);
   const kv::auth::RulesPtr& rules = ctx_.applied().rules;
-  const kv::CatalogChange command{catalog.version, rules != nullptr ? rules->revision() : 0,
-                                  catalog.encode()};
+  const uint64_t stamp = kv::catalog_stamp(rules != nullptr ? rules->revision() : 0, role_of(ctx_),
+                                           ctx_.applied().feature_level);
+  const kv::CatalogChange command{catalog.version, stamp, catalog.encode()};
   if (command.content.size() > kv::kCatalogBytesMax)
     return control->fail({Code::kConflict, "the catalog is full: delete a keyspace"});
   // Once committed, a catalog that breaks an invariant would stop every node.
@@ -427,7 +493,7 @@ void KeyspaceVerbs::propose(ControlPtr control, const Edit& edit, const Changed&
           ControlPtr call, const ProposalOutcome& outcome) {
         if (outcome.code == Code::kOk) return changed(std::move(call), version, moves);
         if (outcome.code == Code::kNotLeader) return forwarder_.redirect(std::move(call));
-        // The catalog or the rules have changed meanwhile.
+        // The catalog, the rules or the role have changed meanwhile.
         if (outcome.code == Code::kConflict) return change(std::move(call), edit, changed);
         call->fail(outcome.status());
       });

@@ -41,6 +41,7 @@ class KeyspaceVerbs {
   void rebalance(ControlPtr control);
   void list(ControlPtr control);
   void get(ControlPtr control);
+  void follow(ControlPtr control);
   // The verbs cluster.replace and cluster.drain.
   void replace(ControlPtr control);
   void drain(ControlPtr control);

@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "controller/keyspaces/hosts.hpp"
+#include "kv/mirror/state.hpp"
 #include "node/arguments.hpp"
 #include "node/auth/documents.hpp"
 #include "node/json_bytes.hpp"
@@ -17,6 +18,7 @@ namespace kvstore::node {
 namespace {
 
 constexpr uint64_t kRemovalReportMs = 1'000;
+constexpr uint64_t kStandbyLagMsMax = 60'000;  // as in the alert KvstoreStandbyLags
 
 }  // namespace
 
@@ -128,6 +130,25 @@ std::string LocalReplicas::one_way_link() const {
       return fmt::format("in '{}', {}", keyspace->name, local.progress.one_way_link);
   }
   return "";
+}
+
+std::string LocalReplicas::standby_problem() const {
+  const kv::MirrorStatePtr& role = ctx_.applied().mirror;
+  if (role == nullptr) return "";
+  std::vector<std::string> problems;
+  if (!role->report.missing.empty())
+    problems.push_back("it lacks the keyspaces " + role->report.missing);
+  if (const uint64_t lag_ms = role->cluster_lag_ms(ctx_.ports().clock->wall_ms());
+      lag_ms > kStandbyLagMsMax)
+    problems.push_back(fmt::format("it is up to {} s behind its primary", lag_ms / 1000));
+  for (const auto& [id, local] : replicas_) {
+    const Keyspace* keyspace = catalog_->keyspace_of(id);
+    if (role->is_whole && keyspace != nullptr && local.view && serves_requests(*local.view) &&
+        local.progress.is_primary != role->is_primary())
+      problems.push_back(fmt::format("'{}' has another role than 'default'", keyspace->name));
+  }
+  if (problems.empty()) return "";
+  return fmt::format("{}: see 'kvstore-client mirror status'", fmt::join(problems, "; "));
 }
 
 std::string LocalReplicas::problem() const {

@@ -86,6 +86,8 @@ class LocalReplicas {
   void describe(ControlPtr control, uint64_t token = 0) const;
   // Names the keyspaces that this node hosts but cannot serve.  Returns "" if there are none.
   std::string problem() const;
+  // Says why this cluster could not take over as a whole, or has not.  Returns "" if it could.
+  std::string standby_problem() const;
   // Returns Health::one_way_link() of any replica.
   std::string one_way_link() const;
 

@@ -73,6 +73,7 @@ ordered_json Survey::describe(const Keyspace& keyspace, const Catalog& catalog,
   if (keyspace.wanted != 0) out["replicas_wanted"] = keyspace.wanted_among(eligible_hosts);
   if (keyspace.grows) out["grows"] = true;
   if (keyspace.is_pinned) out["pinned"] = true;
+  if (!keyspace.origin.empty()) out["origin"] = keyspace.origin;
   std::string problem = problem_of(keyspace, catalog, members, eligible_hosts);
   if (leader != nullptr) {
     const ReplicaProgress& progress = *progress_of(leader->id);
@@ -124,7 +125,12 @@ ordered_json Survey::describe_all(const Context& ctx, const Catalog& catalog) co
   for (const MemberInfo& member : ctx.membership().members()) {
     if (catalog.drained.contains(member.id)) drained.push_back(member.name);
   }
-  return {{"keyspaces", std::move(keyspaces)}, {"drained", std::move(drained)}};
+  ordered_json out{{"keyspaces", std::move(keyspaces)},
+                   {"drained", std::move(drained)},
+                   {"version", catalog.version}};
+  if (!catalog.source.empty())
+    out["copy_of"] = {{"cluster_id", catalog.source}, {"version", catalog.source_version}};
+  return out;
 }
 
 }  // namespace kvstore::node

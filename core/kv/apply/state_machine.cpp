@@ -99,7 +99,7 @@ struct StateMachine::Impl {
         lease_revoker(&batch, &leases, &txns, limits),
         requests(opened, limits.requests),
         access(&batch, &uploads, &leases, limits),
-        standby({batch, uploads, leases, namespaces, requests, events, rules,
+        standby({batch, uploads, leases, namespaces, requests, events, rules, catalog,
                  std::bind_front(&Impl::change_rules, this)},
                 std::bind_front(&StateMachine::begin_replace, machine)) {}
 
@@ -313,8 +313,9 @@ void StateMachine::Impl::adopt_rules(auth::RulesPtr next) {
 
 // Returns the outcome of the command.
 Status StateMachine::Impl::change_catalog(CatalogChange* change) {
-  if (change->base_version != catalog->version || change->rules_revision != rules->revision())
-    return {Code::kConflict, "the keyspaces or the access rules have changed"};
+  if (change->base_version != catalog->version ||
+      change->stamp != catalog_stamp(rules->revision(), *standby.state(), batch.feature_level()))
+    return {Code::kConflict, "the keyspaces, the access rules or the role have changed"};
   if (change->content.size() > kCatalogBytesMax) return invalid("the catalog is too large");
   catalog = std::make_shared<CatalogRecord>(
       CatalogRecord{catalog->version + 1, std::move(change->content)});

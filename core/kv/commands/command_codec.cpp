@@ -187,7 +187,7 @@ struct Writer {
   void operator()(const CatalogChange& change) {
     e.u8(kCatalogChange);
     e.varint(change.base_version);
-    e.varint(change.rules_revision);
+    e.varint(change.stamp);
     e.bytes(change.content);
   }
   void operator()(const StoreQuota& quota) {

@@ -281,7 +281,10 @@ class BaseConverter {
     if (std::max(machine_->revision, dropped_revision_) > kRevisionMax)
       return corrupt("its revision is too high");
     if (!target_.state.has_data_of_peer()) {
-      if (Status s = check_replaceable(own_.revision, machine_->revision); !s.ok()) return s;
+      // The FollowStep has accepted an equal revision only for other prefixes of the same state.
+      const bool is_equal = own_level_ >= kWholeStandbyLevel && own_.revision == machine_->revision;
+      if (Status s = check_replaceable(own_.revision, machine_->revision); !s.ok() && !is_equal)
+        return s;
       // Watches and readers of the old data must fail, and not continue in another history.
       const bool had_users = !has_own_rules() && target_.rules.users().size() > 1;
       if (own_.revision > 1 || had_users)

@@ -12,6 +12,7 @@
 #include "kv/auth/rules.hpp"
 #include "kv/mirror/event_log.hpp"
 #include "kv/mirror/steps.hpp"
+#include "kv/records/catalog_record.hpp"
 
 namespace kvstore::kv {
 
@@ -24,6 +25,7 @@ struct MachineParts {
   Requests& requests;
   EventLog& events;
   const auth::RulesPtr& rules;
+  const CatalogRecordPtr& catalog;
   std::function<Status(const auth::Change&)> change_rules;  // returns the outcome
 };
 

@@ -6,6 +6,7 @@
 
 #include <fmt/format.h>
 
+#include "kv/auth/records.hpp"
 #include "kv/commands/command_codec.hpp"
 #include "kv/mirror/event_log.hpp"
 #include "kv/mirror/queries.hpp"
@@ -263,7 +264,11 @@ Result<FeedPage> serve_query(View& view, const FeedQuery& query) {
   const Result<MirrorState> state = read_mirror_state(view);
   const Result<Revisions> kept = state ? read_revisions(view) : state.status();
   if (!kept) return kept.status();
-  return FeedReader(&view, query, {{}, query.from, 0, *head, state->version, kept->compacted})
+  const Result<auth::DirectoryState> directory =
+      read_system(view, auth::kDirectoryStateKey, auth::decode_directory_state);
+  if (!directory) return directory.status();
+  return FeedReader(&view, query,
+                    {{}, query.from, 0, *head, state->version, kept->compacted, directory->version})
       .run();
 }
 

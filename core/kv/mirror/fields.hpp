@@ -3,8 +3,9 @@
 // A member is a number, a bool, an enum with names_of(), a string, another such struct, or a vector
 // of these.  In JSON, the strings of a member whose name ends in "_base64" are encoded so.
 //
-// Older versions do not know the members in `added_fields(self, visit)`.  JSON has them only if
-// they are set, and put_fields() omits them.
+// Older versions do not know the members in `added_fields(self, visit)`, nor the still newer ones
+// in `cluster_fields(self, visit)`.  JSON has them only if they are set, and put_fields() omits
+// them.
 #pragma once
 
 #include <algorithm>
@@ -30,9 +31,20 @@ void visit_added_fields(auto& value, const auto& visit) {
   if constexpr (requires { value.added_fields(value, visit); }) value.added_fields(value, visit);
 }
 
+void visit_cluster_fields(auto& value, const auto& visit) {
+  if constexpr (requires { value.cluster_fields(value, visit); })
+    value.cluster_fields(value, visit);
+}
+
 template <typename T>
 bool is_field_set(const T& member) {
   return member != T();
+}
+
+bool has_cluster_fields(const auto& value) {
+  bool has_any = false;
+  visit_cluster_fields(value, [&](Bytes, const auto& member) { has_any |= is_field_set(member); });
+  return has_any;
 }
 
 template <typename T>
@@ -67,6 +79,16 @@ void take_fields(Decoder* d, T* value) {
   }
 }
 
+void put_cluster_fields(Encoder* e, const auto& value) {
+  visit_cluster_fields(value, [e](Bytes, const auto& member) { put_fields(e, member); });
+}
+
+// Fails unless one is set, because the value would then have an older format.
+void take_cluster_fields(Decoder* d, auto* value) {
+  visit_cluster_fields(*value, [d](Bytes, auto& member) { take_fields(d, &member); });
+  if (!has_cluster_fields(*value)) d->fail();
+}
+
 // A variant of such structs is its index u8, and then the struct.
 template <typename... T>
 void put_alternative(Encoder* e, const std::variant<T...>& value) {
@@ -99,9 +121,11 @@ Json fields_to_json(const T& value, Bytes name = {}) {
     T::fields(value, [&object](const char* key, const auto& member) {
       object[key] = fields_to_json<Json>(member, key);
     });
-    visit_added_fields(value, [&object](const char* key, const auto& member) {
+    const auto put_if_set = [&object](const char* key, const auto& member) {
       if (is_field_set(member)) object[key] = fields_to_json<Json>(member, key);
-    });
+    };
+    visit_added_fields(value, put_if_set);
+    visit_cluster_fields(value, put_if_set);
     return object;
   }
 }
@@ -150,6 +174,7 @@ Status fields_from_json(const Json& json, UnknownFields unknown, T* value, Bytes
       };
       T::fields(*value, take);
       visit_added_fields(*value, take);
+      visit_cluster_fields(*value, take);
     }
   }
   return status;

@@ -205,10 +205,11 @@ std::optional<FollowStep> update_step(const MirrorSide& source, const MirrorSide
 }
 
 DemoteStep demote_step(const MirrorSide& successor, const MirrorSide& target) {
-  return {target.version,
-          {successor.cluster_id, successor.address, {}, {}, successor.peer.own_rules},
-          successor.epoch,
-          lineage_for(target, known_lineage(successor))};
+  const bool is_whole = successor.is_whole && target.feature_level >= kWholeStandbyLevel;
+  return {
+      target.version,  {successor.cluster_id, successor.address, {}, {}, successor.peer.own_rules},
+      successor.epoch, lineage_for(target, known_lineage(successor)),
+      is_whole,        is_whole ? target.catalog_version : 0};
 }
 
 FollowStep reverse_step(const MirrorSide& successor, const MirrorSide& target) {

@@ -11,6 +11,7 @@
 #include "kv/mirror/event_log.hpp"
 #include "kv/read/reader.hpp"
 #include "kv/records/alarms.hpp"
+#include "kv/records/catalog_record.hpp"
 #include "kv/records/namespace_records.hpp"
 #include "kv/records/system_records.hpp"
 
@@ -71,12 +72,19 @@ Result<MirrorStatus> read_mirror_status(View& view, uint64_t unix_time_ms, const
   const Result<auth::Settings> rules = read_system(view, auth::kSettingsKey, auth::decode_settings);
   const Result<FeedPosition> head = read_feed_head(view);
   const Result<EventBounds> events = read_event_bounds(view);
-  for (Status s :
-       {state.status(), level.status(), rules.status(), head.status(), events.status()}) {
+  const Result<CatalogRecordPtr> catalog = read_catalog_record(view);
+  const Result<auth::DirectoryState> directory =
+      read_system(view, auth::kDirectoryStateKey, auth::decode_directory_state);
+  for (Status s : {state.status(), level.status(), rules.status(), head.status(), events.status(),
+                   catalog.status(), directory.status()}) {
     if (!s.ok()) return s;
   }
   const Result<std::string> put_error = read_put_error(view, *state, node.quota_bytes);
   if (!put_error) return put_error.status();
+  if (node.is_copy && state->version == 0) {
+    state->role = MirrorRole::kCopying;
+    state->report_time_ms = unix_time_ms;
+  }
   state->complete_lineages(node.cluster_id);
   return MirrorStatus{*state,
                       node.cluster_id,
@@ -89,7 +97,10 @@ Result<MirrorStatus> read_mirror_status(View& view, uint64_t unix_time_ms, const
                       node.stores_plaintext,
                       *put_error,
                       node.has_open_raft_port,
-                      node.allows_plaintext};
+                      node.allows_plaintext,
+                      (*catalog)->version,
+                      rules->revision,
+                      directory->version};
 }
 
 Result<DataPage> serve_query(View& view, const ValueQuery& query) {

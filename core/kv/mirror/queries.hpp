@@ -24,6 +24,14 @@ struct MirrorStatus : MirrorState {
   std::string put_error = {};     // why its alarms or quotas would refuse puts if it were a primary
   bool has_open_raft_port = false;  // through which auth could be bypassed
   bool allows_plaintext = false;    // auth.allow_plaintext
+  uint64_t catalog_version = 0;
+  uint64_t rules_revision = 0;
+  uint64_t cluster_rules_revision =
+      0;  // that of `default`, as far as this keyspace has followed it
+
+  bool has_running_mirror() const {
+    return !report.mirror.empty() && report_age_ms < kMirrorSilenceMs;
+  }
 
   static void fields(auto& self, const auto& visit) {
     visit("cluster_id", self.cluster_id);
@@ -41,6 +49,11 @@ struct MirrorStatus : MirrorState {
     visit("open_raft_port", self.has_open_raft_port);
     visit("allow_plaintext", self.allows_plaintext);
   }
+  static void added_fields(auto& self, const auto& visit) {
+    visit("catalog_version", self.catalog_version);
+    visit("rules_revision", self.rules_revision);
+    visit("cluster_rules_revision", self.cluster_rules_revision);
+  }
 };
 
 // The part of a status that only the node knows.
@@ -50,6 +63,7 @@ struct MirrorNode {
   bool has_open_raft_port = false;
   bool allows_plaintext = false;
   bool stores_plaintext = false;
+  bool is_copy = false;  // a mirror has created it, so it is `copying` before its first step
 };
 Result<MirrorStatus> read_mirror_status(View& view, uint64_t unix_time_ms,
                                         const MirrorNode& node = {});
@@ -61,6 +75,7 @@ struct FeedPage {
   FeedPosition head;
   uint64_t version = 0;  // MirrorState::version of the source
   uint64_t compacted_revision = 0;
+  uint64_t cluster_rules_revision = 0;  // see MirrorStatus
 
   static void fields(auto& self, const auto& visit) {
     visit("records_base64", self.records);
@@ -69,6 +84,9 @@ struct FeedPage {
     visit("head", self.head);
     visit("version", self.version);
     visit("compacted_revision", self.compacted_revision);
+  }
+  static void added_fields(auto& self, const auto& visit) {
+    visit("cluster_rules_revision", self.cluster_rules_revision);
   }
 };
 

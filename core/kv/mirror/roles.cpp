@@ -53,6 +53,25 @@ bool is_included(const MirrorState& state, const FollowStep& step, const RoleCon
          store.head.revision <= std::min(fork.revision, step.position.revision);
 }
 
+// Returns true if the store would lose nothing that anyone has put there.
+bool is_unused(const MirrorState& state, const FollowStep& step, const RoleContext& store) {
+  const bool was_target = state.follows() && store.feature_level >= kWholeStandbyLevel;
+  // The first step of an unfinished copy has already given up the rules.
+  const bool has_rules = store.has_rules && (state.role != MirrorRole::kCopying ||
+                                             state.has_data_of_peer() || state.peer.own_rules);
+  return (state.is_primary() || was_target) && !store.has_data &&
+         (!has_rules || step.peer.own_rules);
+}
+
+// Returns true if the step only selects other keys of the revision that the standby has.
+bool changes_only_prefixes(const MirrorState& state, const FollowStep& step,
+                           const RoleContext& store) {
+  return store.feature_level >= kWholeStandbyLevel && state.follows() &&
+         step.peer.id == state.peer.id && step.peer.prefixes != state.peer.prefixes &&
+         step.position.revision == store.head.revision && !state.report.has_diverged &&
+         may_include(step.lineage, state.peer_lineage, store.head.revision);
+}
+
 Result<uint64_t> revision_of_failover(const MirrorState& state, const PromoteStep& step,
                                       const RoleContext& store, uint64_t steps) {
   uint64_t known =
@@ -95,22 +114,28 @@ Result<MirrorState> after_step(MirrorState state, const FollowStep& step,
   const bool is_same = !step.force && step.peer.id == state.peer.id &&
                        step.peer.prefixes == state.peer.prefixes &&
                        step.peer.own_rules == state.peer.own_rules;
-  if (is_same && state.follows()) {
-    if (!can_follow(state, step.lineage))
-      return Status(Code::kConflict, "the source has another history", Reason::kMirrorDiverged);
+  state.is_whole = step.is_whole || (is_same && state.is_whole);
+  if (is_same && state.follows() && can_follow(state, step.lineage)) {
     state.version++;
   } else if (is_same && state.role == kDemoted && step.epoch > state.epoch &&
              step.position.revision == store.head.revision) {
     state = with_role(state, kStandby, store);
     state.position = step.position;
-  } else if (!step.force && !state.is_primary() && is_included(state, step, store)) {
+  } else if (!step.force && !state.is_primary() && !(is_same && state.follows()) &&
+             is_included(state, step, store)) {
     state = with_role(state, kCopying, store);
     state.position = {.revision = store.head.revision};
   } else {
-    const bool is_used = store.has_data || (store.has_rules && !step.peer.own_rules);
-    if (!step.force && (is_used || !state.is_primary()))
-      return Status(Code::kConflict, "the target has other data", Reason::kMirrorDiverged);
-    if (Status s = check_replaceable(store.head.revision, step.position.revision); !s.ok())
+    if (!step.force && !is_unused(state, step, store)) {
+      return Status(Code::kConflict,
+                    is_same && state.follows() ? "the source has another history"
+                    : store.has_data || !store.has_rules
+                        ? "the target has other data"
+                        : "this copy would replace the target's own users, roles and namespaces",
+                    Reason::kMirrorDiverged);
+    }
+    if (Status s = check_replaceable(store.head.revision, step.position.revision);
+        !s.ok() && !changes_only_prefixes(state, step, store))
       return s;
     state = with_role(state, kCopying, store);
     state.position = {};
@@ -131,6 +156,8 @@ Result<MirrorState> after_step(MirrorState state, const ReportStep& step,
     return Status(Code::kConflict, "another mirror already writes to the target: " + holder,
                   Reason::kMirrorRunning);
   }
+  if (step.report.missing.size() > kMirrorTextBytesMax)
+    return invalid(fmt::format("'missing' must have at most {} bytes", kMirrorTextBytesMax));
   state.report = step.report;
   state.report.error.resize(std::min<size_t>(step.report.error.size(), kMirrorTextBytesMax));
   if (step.stops) state.report.mirror.clear();
@@ -145,6 +172,9 @@ Result<MirrorState> after_step(MirrorState state, const DemoteStep& step,
   const bool fences = step.epoch > state.epoch;
   if (!state.is_primary() && (!fences || step.lineage.empty())) return wrong_role(state, "demote");
   if (step.epoch < state.epoch) return mirror_changed();
+  if (step.is_whole && !fences && step.catalog_version != store.catalog_version)
+    return mirror_changed();
+  state.is_whole = step.is_whole || (fences && state.is_whole);
   const bool has_diverged = state.report.has_diverged;
   state = with_role(state, fences ? MirrorRole::kFenced : MirrorRole::kDemoted, store);
   state.report.has_diverged = has_diverged;

@@ -11,10 +11,12 @@ namespace kvstore::kv {
 struct RoleContext {
   FeedPosition head;
   bool has_data = false;   // revisions or leases
-  bool has_rules = false;  // namespaces, or users other than root
+  bool has_rules = false;  // namespaces, or access rules other than root's user and role
   uint64_t unix_time_ms = 0;
   uint64_t log_time_ms = 0;
   StepInputs inputs = {};
+  uint64_t catalog_version = 0;
+  uint32_t feature_level = 0;
 
   bool keeps_lineage() const { return !inputs.cluster_id.empty(); }
 };

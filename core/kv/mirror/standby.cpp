@@ -8,6 +8,13 @@
 namespace kvstore::kv {
 namespace {
 
+bool has_own_rules(const auth::Rules& rules, uint32_t feature_level) {
+  const auto has_others = [](const auto& all) { return all.size() > all.count(auth::kRootName); };
+  const bool has_more =
+      has_others(rules.roles()) || !rules.service_keys().empty() || !rules.records().grants.empty();
+  return has_others(rules.users()) || (has_more && feature_level >= kWholeStandbyLevel);
+}
+
 Status refuse_step(const Status& why, CommandResult* result) {
   result->set_status(why);
   return Status();
@@ -55,14 +62,16 @@ Status Standby::run(const MirrorCommand& command, MirrorEntry entry, CommandResu
 template <typename Step>
 Status Standby::take(const Step& step, const MirrorEntry& entry, CommandResult* result) {
   MachineRecord& machine = parts_.batch.machine();
-  const auto& users = parts_.rules->users();
+  const uint32_t level = parts_.batch.feature_level();
   const RoleContext store{
       .head = {machine.revision, parts_.events.bounds().end, parts_.requests.last_number()},
       .has_data = machine.revision > 1 || parts_.leases.count() != 0,
-      .has_rules = parts_.namespaces.size() != 0 || users.size() > users.count(auth::kRootName),
+      .has_rules = parts_.namespaces.size() != 0 || has_own_rules(*parts_.rules, level),
       .unix_time_ms = entry.unix_time_ms,
       .log_time_ms = entry.log_time_ms,
-      .inputs = entry.inputs};
+      .inputs = entry.inputs,
+      .catalog_version = parts_.catalog->version,
+      .feature_level = level};
   MirrorState current = *state_;
   if (store.keeps_lineage()) {
     current.complete_lineages(entry.inputs.cluster_id);

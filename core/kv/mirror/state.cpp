@@ -9,7 +9,7 @@
 namespace kvstore::kv {
 namespace {
 
-constexpr uint8_t kMirrorStateFormat = 1;
+constexpr uint8_t kMirrorStateFormat = 1, kMirrorStateFormatWithCluster = 2;
 constexpr uint8_t kLineageFormat = 1;
 // A mirror reports every second.
 constexpr uint64_t kReportIsCurrentMs = 2'000;
@@ -66,6 +66,10 @@ uint64_t MirrorState::lag_ms(uint64_t unix_time_ms) const {
   return report.lag_ms + (silence > kReportIsCurrentMs ? silence : 0);
 }
 
+uint64_t MirrorState::cluster_lag_ms(uint64_t unix_time_ms) const {
+  return lag_ms(unix_time_ms) - report.lag_ms + std::max(report.lag_ms, report.cluster_lag_ms);
+}
+
 Status MirrorState::check_writable() const {
   if (is_primary()) return Status();
   // Not CONFLICT, which API plugins take for the reuse of a request id.
@@ -108,9 +112,12 @@ std::string MirrorState::site_text(bool with_predecessors) const {
 }
 
 std::string encode_mirror_state(const MirrorState& state) {
-  std::string out(1, kMirrorStateFormat);
+  const bool has_cluster = has_cluster_fields(state);
+  std::string out;
   Encoder e(&out);
+  e.u8(has_cluster ? kMirrorStateFormatWithCluster : kMirrorStateFormat);
   put_fields(&e, state);
+  if (has_cluster) put_cluster_fields(&e, state);
   return out;
 }
 
@@ -126,8 +133,11 @@ std::string encode_lineages(const MirrorState& state) {
 Result<MirrorState> decode_mirror_state(Bytes state_record, Bytes lineage_record) {
   MirrorState state;
   if (Decoder d(state_record); !state_record.empty()) {
-    if (d.u8() != kMirrorStateFormat) return corrupt("mirror state: unknown format");
+    const uint8_t format = d.u8();
+    if (format != kMirrorStateFormat && format != kMirrorStateFormatWithCluster)
+      return corrupt("mirror state: unknown format");
     take_fields(&d, &state);
+    if (format == kMirrorStateFormatWithCluster) take_cluster_fields(&d, &state);
     if (!d.done()) return corrupt("mirror state: malformed");
   }
   if (Decoder d(lineage_record); !lineage_record.empty()) {

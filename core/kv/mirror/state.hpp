@@ -78,6 +78,10 @@ struct MirrorReport {
   uint64_t source_compacted_revision = 0;
   bool has_diverged = false;  // the source was seen to lack changes that the standby has
 
+  // Only in `default`.  The structs that contain a report encode these.
+  uint64_t cluster_lag_ms = 0;  // the worst of the other keyspaces, and of their list
+  std::string missing = {};     // the source's keyspaces that the standby lacks, with commas
+
   static void fields(auto& self, const auto& visit) {
     visit("mirror", self.mirror);
     visit("source_revision", self.source_revision);
@@ -101,6 +105,7 @@ struct MirrorState {
   MirrorReport report;
   uint64_t report_time_ms = 0;      // Unix time
   uint64_t report_log_time_ms = 0;  // log time
+  bool is_whole = false;            // it is `default`, and its mirror covers all keyspaces
 
   // Key "lineage".  They are empty if the version has changed below kLineageLevel.
   Lineage lineage;       // of its data; a standby may not have reached the last timelines yet
@@ -120,8 +125,12 @@ struct MirrorState {
   uint64_t silence_ms(uint64_t unix_time_ms) const;
   // Returns the reported lag, which grows while the mirror is silent.  0 for a primary.
   uint64_t lag_ms(uint64_t unix_time_ms) const;
+  // Likewise, for the keyspace of the cluster that is furthest behind.
+  uint64_t cluster_lag_ms(uint64_t unix_time_ms) const;
   // Returns the error for a client's write, or OK for a primary.
   Status check_writable() const;
+  // Returns the error for a client that creates, changes or deletes a keyspace.
+  Status check_catalog_writable() const { return is_whole ? check_writable() : Status(); }
   // Returns the error for a read that does not ask for stale data.  It is OK unless the store is
   // fenced, or has rejoined and still has its old keys.
   Status check_readable() const;
@@ -143,10 +152,20 @@ struct MirrorState {
     visit("report_time_ms", self.report_time_ms);
     visit("report_log_time_ms", self.report_log_time_ms);
   }
+  static void cluster_fields(auto& self, const auto& visit) {
+    visit("whole", self.is_whole);
+    visit("cluster_lag_ms", self.report.cluster_lag_ms);
+    visit("missing", self.report.missing);
+  }
 };
 using MirrorStatePtr = std::shared_ptr<const MirrorState>;
 inline constexpr Bytes kMirrorKey = "mirror";
 inline constexpr Bytes kLineageKey = "lineage";
+
+// Returns CatalogChange::stamp.  Both numbers only grow, so their sum changes whenever one does.
+inline uint64_t catalog_stamp(uint64_t rules_revision, const MirrorState& role, uint32_t level) {
+  return rules_revision + (level >= kWholeStandbyLevel ? role.version : 0);
+}
 
 std::string encode_mirror_state(const MirrorState& state);
 std::string encode_lineages(const MirrorState& state);

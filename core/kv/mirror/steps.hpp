@@ -20,8 +20,9 @@ struct FollowStep {
   uint64_t epoch = 0;
   // The head of the source.  For a demoted store that follows its successor: that one's handover.
   FeedPosition position = {};
-  bool force = false;    // a base will replace the data, wherever it came from
-  Lineage lineage = {};  // of the source
+  bool force = false;     // a base will replace the data, wherever it came from
+  Lineage lineage = {};   // of the source
+  bool is_whole = false;  // see MirrorState; it stays set while the source stays the same
 
   static void fields(auto& self, const auto& visit) {
     visit("version", self.version);
@@ -31,6 +32,7 @@ struct FollowStep {
     visit("force", self.force);
   }
   static void added_fields(auto& self, const auto& visit) { visit("lineage", self.lineage); }
+  static void cluster_fields(auto& self, const auto& visit) { visit("whole", self.is_whole); }
 };
 
 // Replaces the state with the base (base.hpp) in an upload.
@@ -82,6 +84,10 @@ struct ReportStep {
     visit("report", self.report);
     visit("stops", self.stops);
   }
+  static void cluster_fields(auto& self, const auto& visit) {
+    visit("cluster_lag_ms", self.report.cluster_lag_ms);
+    visit("missing", self.report.missing);
+  }
 };
 
 // Ends the writes of a primary.  If `epoch` is above its own, `peer` has already replaced it.
@@ -91,7 +97,10 @@ struct DemoteStep {
   uint64_t version = 0;
   MirrorPeer peer = {};
   uint64_t epoch = 0;
-  Lineage lineage = {};  // of the peer
+  Lineage lineage = {};   // of the peer
+  bool is_whole = false;  // see MirrorState
+  // A switch of a whole cluster begins only if the catalog has this version.
+  uint64_t catalog_version = 0;
 
   static void fields(auto& self, const auto& visit) {
     visit("version", self.version);
@@ -99,6 +108,10 @@ struct DemoteStep {
     visit("epoch", self.epoch);
   }
   static void added_fields(auto& self, const auto& visit) { visit("lineage", self.lineage); }
+  static void cluster_fields(auto& self, const auto& visit) {
+    visit("whole", self.is_whole);
+    visit("catalog_version", self.catalog_version);
+  }
 };
 
 // Makes the store a primary.  A switch needs a standby that has reached `position`.  A failover

@@ -8,6 +8,7 @@
 #include "base/log.hpp"
 #include "kv/commands/command_codec.hpp"
 #include "kv/mirror/steps.hpp"
+#include "wire/feed_space.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -52,6 +53,19 @@ void add_effect(const std::vector<kv::Op>& ops, Effect* effect) {
   }
 }
 
+// A mirror sends a step without records to ask whether puts would be accepted.
+void add_effect(const kv::ApplyStep& step, Effect* effect) {
+  const auto records = kv::decode_feed(step.records);
+  effect->grows = step.upload_id != 0 || !records || records->empty() ||
+                  std::ranges::any_of(*records, wire::needs_space);
+  if (effect->grows) return;
+  const auto is_change = [](const kv::FeedRecord& record) {
+    return std::holds_alternative<kv::KeyChange>(record);
+  };
+  const auto keys = static_cast<uint64_t>(std::ranges::count_if(*records, is_change));
+  effect->history_bytes = std::min(keys, kHistoryPartsMax) * kv::kPartBytes;
+}
+
 // A command that does not decode is refused elsewhere.
 Effect effect_of(Bytes encoded) {
   Effect effect;
@@ -66,8 +80,8 @@ Effect effect_of(Bytes encoded) {
   } else if (const auto* mirror = std::get_if<kv::MirrorCommand>(&command->command)) {
     const Result<kv::MirrorStep> step = kv::decode_mirror_step(mirror->step);
     if (!step) return effect;
-    effect.grows = std::holds_alternative<kv::InstallStep>(*step) ||
-                   std::holds_alternative<kv::ApplyStep>(*step);
+    effect.grows = std::holds_alternative<kv::InstallStep>(*step);
+    if (const auto* apply = std::get_if<kv::ApplyStep>(&*step)) add_effect(*apply, &effect);
   } else {
     effect.grows = std::holds_alternative<kv::UploadPart>(command->command) ||
                    std::holds_alternative<kv::LeaseGrant>(command->command);

@@ -48,6 +48,12 @@ bool is_root_without_key(const kv::auth::Rules& rules, const kv::auth::Caller& c
   return user != nullptr && user->name == kv::auth::kRootName && caller.service_key == 0;
 }
 
+// Without a role, the store of a new copy would accept writes.
+bool is_served_before_role(const Access& access) {
+  return access.diagnostic || access.early || access.login ||
+         verb_named(access.action).server == Verb::Server::kMirror;
+}
+
 // Returns true for the requests that a copy serves however old its source's rules are.
 bool is_served_without_mirror(const kv::MirrorState& copy, const kv::auth::Rules& rules,
                               const kv::auth::Caller& caller, const Access& access) {
@@ -153,6 +159,10 @@ Verdict Gate::judge(const kvs_call& call, const Access& access, bool after_barri
       verdict.status = no_administrator(options_);
       verdict.pending = true;
     }
+    return verdict;
+  }
+  if (options_.is_copy && !parts_.machine->role() && !is_served_before_role(access)) {
+    verdict.status = {Code::kUnreachable, "this new keyspace waits for its mirror: try again"};
     return verdict;
   }
   if (rules.mode() != kv::auth::Mode::kOff || call.credential.len != 0 || call.principal.len != 0)

@@ -114,8 +114,12 @@ Status MirrorVerbs::dispatch(const JobPtr& job) {
 
 Status MirrorVerbs::start_status(const JobPtr& job) {
   read(job, [this](kv::View& view) {
-    const kv::MirrorNode node{gate_->parts().cluster_id(), quota_bytes_, has_open_raft_port_,
-                              gate_->options().allows_plaintext, gate_->options().stores_plaintext};
+    const kv::MirrorNode node{gate_->parts().cluster_id(),
+                              quota_bytes_,
+                              has_open_raft_port_,
+                              gate_->options().allows_plaintext,
+                              gate_->options().stores_plaintext,
+                              gate_->options().is_copy};
     return response_text(kv::read_mirror_status(view, gate_->parts().clock->wall_ms(), node));
   });
   return Status();

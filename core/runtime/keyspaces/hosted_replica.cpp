@@ -28,6 +28,7 @@ ReplicaOptions replica_options(const ReplicaOptions& home, const Keyspace& keysp
   options.metrics = nullptr;
   options.metrics_text = [] { return std::string(); };
   options.auth.inherited_mode = keyspace.auth_mode;
+  options.auth.is_copy = keyspace.is_copy();
   options.auth.is_born_unified = keyspace.is_born_unified();
   options.auth.inherited_hash = keyspace.root_password_hash;
   if (keyspace.auth_mode != kv::auth::Mode::kOff)
@@ -143,6 +144,8 @@ void HostedReplica::after_round(const Node& node) {
   // A leader that has its whole log sends that instead of a snapshot, so the copy stores both.
   if (node.raft().role() == raft::Role::kLeader && node.raft().log().base().index.value == 0)
     copy_bytes = 2 * data_bytes;
+  const bool has_role = applied.mirror && applied.mirror->version != 0;
+  const bool is_primary = has_role ? applied.mirror->is_primary() : !options_.auth.is_copy;
   const ReplicaProgress progress{applied.stored_keys,
                                  applied.stored_bytes,
                                  applied.index.value,
@@ -151,7 +154,7 @@ void HostedReplica::after_round(const Node& node) {
                                  node.backup_time_ms(),
                                  copy_bytes,
                                  node.raft().log().last(),
-                                 !applied.mirror || applied.mirror->is_primary(),
+                                 is_primary,
                                  node.integrity().worst(),
                                  applied.quota_version,
                                  directory_version,

@@ -85,7 +85,7 @@ constexpr MetricRow kMetricRows[] = {
     {"kvstore_standby_lag_seconds",
      "The standby has all writes that its source acknowledged this long ago; 0 on a primary.", "",
      [](const Sources& s) -> uint64_t {
-       return s.node.applied().mirror->lag_ms(s.engine.parts().clock->wall_ms());
+       return s.node.applied().mirror->cluster_lag_ms(s.engine.parts().clock->wall_ms());
      }},
     {"kvstore_raft_log_cache_bytes", "Size of the log entries cached in memory.", "",
      [](const Sources& s) -> uint64_t { return s.raft.log().cached_bytes(); }},

@@ -293,6 +293,7 @@ const VerbRoute kVerbRoutes[] = {
     {"POST", "/api/v1/mirror/report", "mirror_write", "mirror.report", kMirrorDocument},
     {"POST", "/api/v1/mirror/demote", "mirror_write", "mirror.demote", kMirrorDocument},
     {"POST", "/api/v1/mirror/promote", "mirror_write", "mirror.promote", kMirrorDocument},
+    {"POST", "/api/v1/mirror/keyspace", "mirror_write", "keyspace.follow", kMirrorDocument},
 
     // Anyone may try to log in, so logins must not take the few slots of administrative requests.
     {"POST", "/api/v1/auth/login", "login", "auth.login",

@@ -8,69 +8,11 @@
 
 #include <fmt/format.h>
 
-#include "kv/apply/state_machine.hpp"
-#include "kv/commands/command_codec.hpp"
 #include "kv/mirror/event_log.hpp"
-#include "kv/mirror/pairing.hpp"
-#include "sim/run.hpp"
-#include "support/mirroring.hpp"
-#include "support/sim/world.hpp"
+#include "sim/mirror/store.hpp"
 
 namespace kvstore::sim::lineage {
 namespace {
-
-using kv::MirrorRole;
-using kv::MirrorSide;
-using kv::Promotion;
-using Keys = std::map<std::string, uint64_t>;  // with their revisions
-
-class Site {
- public:
-  Site(std::string id, test::MemoryData data, World* world) : id_(std::move(id)), world_(*world) {
-    store_.replace(std::move(data));
-    restart();
-  }
-
-  void restart() { machine_ = kv::StateMachine::open(&store_, kv::kFeatureLevelMax).value(); }
-  test::MemoryData data() const { return store_.data(); }
-  MirrorSide side() {
-    return {kv::read_mirror_status(**store_.open_view(), 0, {id_}).value(), id_};
-  }
-  Result<kv::FeedPage> feed(const kv::FeedPosition& from) {
-    return kv::serve_query(**store_.open_view(), kv::FeedQuery{from});
-  }
-  Keys keys() const {
-    Keys keys;
-    for (test::MemoryData all = data(); const auto& [key, value] : all.tables[kv::kTableUser])
-      keys[key] = kv::decode_record(value).value().mod_revision;
-    return keys;
-  }
-
-  kv::CommandResult run(const kv::Command& command) {
-    world_.run_for(kMs);
-    std::string encoded = kv::encode_command(command);
-    kv::stamp_unix_time(&encoded, world_.now_us() / kMs);
-    const kv::LogEntry entry{1, machine_->applied_index() + 1, kv::LogEntry::Kind::kCommand,
-                             encoded};
-    std::vector<kv::CommandResult> results;
-    KVS_ASSERT(machine_->apply({&entry, 1}, &results).ok());
-    return results.front();
-  }
-  bool take(const kv::MirrorStep& step) {
-    kv::MirrorCommand command = test::command_of(step);
-    if (kv::needs_inputs(step, machine_->feature_level()))
-      command.step = kv::encode_mirror_step(step, {id_, world_.random()});
-    return run(command).code == Code::kOk;
-  }
-
-  bool is_up = true;
-
- private:
-  const std::string id_;
-  World& world_;
-  test::MemoryStore store_;
-  std::unique_ptr<kv::StateMachine> machine_;
-};
 
 class Schedule {
  public:
@@ -111,23 +53,23 @@ class Schedule {
     options_.trace(line);
   }
 
-  std::unique_ptr<Site> new_site(test::MemoryData data) {
-    return std::make_unique<Site>(fmt::format("s{}", ++ids_), std::move(data), &world_);
+  std::unique_ptr<Store> new_site(test::MemoryData data) {
+    return std::make_unique<Store>(fmt::format("s{}", ++ids_), std::move(data), &world_);
   }
 
   void add_site() {
-    Site& site = *sites_.emplace_back(new_site({}));
+    Store& site = *sites_.emplace_back(new_site({}));
     site.run(kv::RaiseLevel{is_old_ ? kv::kLineageLevel - 1 : kv::kFeatureLevelMax});
     if (sites_.size() == 1) return write(site);
-    Site& source = *sites_[world_.below(sites_.size() - 1)];
-    KVS_ASSERT(follow(source, site, /*force=*/false) && copy(source, site));
+    Store& source = *sites_[world_.below(sites_.size() - 1)];
+    KVS_ASSERT(site.follow(source, /*force=*/false) && copy(source, site));
   }
 
   // A mirror is stopped whenever this does not choose it.
   void act(bool allows_disaster) {
     const size_t slot = world_.below(sites_.size());
-    Site& site = *sites_[slot];
-    Site& other = *sites_[(slot + world_.between(1, sites_.size() - 1)) % sites_.size()];
+    Store& site = *sites_[slot];
+    Store& other = *sites_[(slot + world_.between(1, sites_.size() - 1)) % sites_.size()];
     const uint64_t dice = world_.below(100);
     if (!site.is_up || dice < 3) {
       site.restart();
@@ -152,7 +94,7 @@ class Schedule {
     }
   }
 
-  void write(Site& site) {
+  void write(Store& site) {
     kv::Txn txn;
     const std::string key = std::to_string(++result_.operations);
     txn.then_ops.emplace_back().range.key = key;
@@ -166,7 +108,7 @@ class Schedule {
     observe(site);
   }
 
-  void observe(Site& site) {
+  void observe(Store& site) {
     const MirrorSide side = site.side();
     const Keys keys = site.keys();
     const auto check = [&](const std::string& scope) {
@@ -178,35 +120,19 @@ class Schedule {
     check(fmt::format("{} at {}", side.lineage.back().cluster_id, side.lineage.back().time_ms));
   }
 
-  static bool follow(Site& source, Site& target, bool force) {
-    const MirrorSide its = source.side();
-    kv::FollowStep step = kv::follow_step(its, target.side(), its.as_peer({}, false));
-    step.force = force;
-    return target.take(step);
-  }
-
-  bool copy(Site& source, Site& standby) {
+  bool copy(Store& source, Store& standby) {
     if (const auto step = kv::update_step(source.side(), standby.side()))
       require(standby.take(*step), "a standby accepts the news of its source");
-    const MirrorSide own = standby.side();
-    const Result<kv::FeedPage> page =
-        own.role == MirrorRole::kCopying ? Status(Code::kCompacted) : source.feed(own.position);
-    bool is_done = page && standby.take(kv::ApplyStep{own.version, own.position, page->records});
-    if (page.status().code() == Code::kCompacted) {
-      const kv::UploadPart part{++ids_, 0, test::base_of(source.data())};
-      standby.run(part);
-      is_done = standby.take(kv::InstallStep{own.version, part.upload_id, part.bytes.size()});
-      standby.run(kv::UploadAbort{part.upload_id});
-    }
-    if (is_done) result_.coverage.count(page ? Fault::kFeedApplied : Fault::kBaseInstalled);
+    const std::optional<Fault> done = standby.copy_from(source);
+    if (done) result_.coverage.count(*done);
     observe(standby);
-    return is_done;
+    return done.has_value();
   }
 
-  void mirror(Site& from, Site& to) {
+  void mirror(Store& from, Store& to) {
     using enum kv::Pairing::Action;
     const auto [action, is_reversed] = kv::pair_sides(from.side(), to.side(), {}, /*force=*/false);
-    Site &source = is_reversed ? to : from, &target = is_reversed ? from : to;
+    Store &source = is_reversed ? to : from, &target = is_reversed ? from : to;
     const MirrorSide its = source.side(), own = target.side();
     const Keys before = target.keys();
     if (const auto step = kv::fence_step(its, own); action == kFence && step) {
@@ -214,7 +140,7 @@ class Schedule {
       require(target.take(*step), "a store can be fenced");
     }
     if (action == kReverse) require(target.take(kv::reverse_step(its, own)), "a switch ends");
-    if (action == kMove) require(follow(source, target, /*force=*/false), "a standby can move");
+    if (action == kMove) require(target.follow(source, /*force=*/false), "a standby can move");
     if (action == kContinue && its.role != MirrorRole::kCopying) copy(source, target);
     say(fmt::format("mirror {} to {}: action {}", its.address, own.address,
                     static_cast<int>(action)));
@@ -223,7 +149,7 @@ class Schedule {
   }
 
   // Stops after this number of its three steps.
-  void switch_over(Site& from, Site& to, uint64_t steps) {
+  void switch_over(Store& from, Store& to, uint64_t steps) {
     const MirrorSide its = from.side(), own = to.side();
     const bool resumes = its.role == MirrorRole::kDemoted && its.has_peer(own);
     if (!own.is_standby_of(its) || !(its.is_primary() || resumes) || !kv::can_continue(its, own) ||
@@ -240,7 +166,7 @@ class Schedule {
     require(is_ok && from.keys() == to.keys(), "a switch loses nothing");
   }
 
-  void promote(Site& site, Promotion promotion) {
+  void promote(Store& site, Promotion promotion) {
     if (!site.take(kv::PromoteStep{site.side().version, promotion})) return;
     disasters_++;
     has_detached_ |= promotion == Promotion::kDetach;
@@ -275,34 +201,34 @@ class Schedule {
   }
 
   // Returns false after a refusal.  Unless it `finishes`, it is interrupted after the fences.
-  bool rejoin(Site& primary, std::vector<Site*> formers, bool finishes) {
+  bool rejoin(Store& primary, std::vector<Store*> formers, bool finishes) {
     using enum kv::Rejoin::Objection;
-    const auto plan = [&](Site* former) {
+    const auto plan = [&](Store* former) {
       return kv::plan_rejoin(primary.side(), former->side(), /*force=*/is_old_);
     };
-    std::erase_if(formers, [&](Site* former) { return plan(former).objection == kDone; });
-    for (Site* former : formers) {
+    std::erase_if(formers, [&](Store* former) { return plan(former).objection == kDone; });
+    for (Store* former : formers) {
       // The operator may insist on an earlier primary, or on a detached copy.
       if (!std::set{kNone, kSwapped, kDetached}.contains(plan(former).objection)) return false;
     }
     disasters_++;
-    for (Site* former : formers) {
+    for (Store* former : formers) {
       if (const auto step = plan(former).promotion)
         require(primary.take(*step), "the chosen store can be promoted");
       if (const auto step = kv::fence_step(primary.side(), former->side()))
         require(former->take(*step), "a store can be fenced");
       require(!plan(former).promotion, "one promotion is enough");
     }
-    for (Site* former : finishes ? formers : std::vector<Site*>()) {
+    for (Store* former : finishes ? formers : std::vector<Store*>()) {
       save_lost_writes(primary, *former);
-      require(follow(primary, *former, plan(former).replaces), "a fenced store can follow");
+      require(former->follow(primary, plan(former).replaces), "a fenced store can follow");
       result_.coverage.count(Fault::kRejoin);
     }
     say("rejoin " + primary.side().address);
     return true;
   }
 
-  void save_lost_writes(Site& primary, Site& former) {
+  void save_lost_writes(Store& primary, Store& former) {
     const uint64_t shared = kv::shared_revision(primary.side(), former.side());
     const Keys kept = primary.keys();
     for (const auto& [key, revision] : former.keys()) {
@@ -338,10 +264,10 @@ class Schedule {
     if (needs_no_choice || world_.chance(50)) connect_all();
     require(!needs_no_choice || primaries() == 1, "mirrors leave one primary after one failover");
 
-    Site& chosen = *sites_[world_.below(sites_.size())];
+    Store& chosen = *sites_[world_.below(sites_.size())];
     if (const MirrorSide side = chosen.side(); side.follows())
       promote(chosen, side.can_take_over() ? Promotion::kFailover : Promotion::kDetach);
-    std::vector<Site*> others;
+    std::vector<Store*> others;
     for (const auto& site : sites_) {
       if (site.get() != &chosen) others.push_back(site.get());
     }
@@ -351,7 +277,7 @@ class Schedule {
     connect_all();
     require(chosen.side().is_primary() && primaries() == 1, "the chosen primary stays");
     const Keys kept = chosen.keys();
-    for (Site* other : others)
+    for (Store* other : others)
       require(other->keys() == kept, "all standbys catch up", other->side().address);
     for (const std::string& key : unsaved_)
       require(kept.contains(key), "every lost write is in a file", key);
@@ -361,7 +287,7 @@ class Schedule {
   World world_;
   const bool is_old_;  // the sites begin without lineages, and are upgraded one by one
   RunResult result_;
-  std::vector<std::unique_ptr<Site>> sites_;
+  std::vector<std::unique_ptr<Store>> sites_;
   std::vector<std::pair<MirrorSide, test::MemoryData>> backups_;
   uint64_t ids_ = 0, disasters_ = 0, restores_ = 0;
   bool has_detached_ = false;
@@ -374,5 +300,11 @@ class Schedule {
 }  // namespace kvstore::sim::lineage
 
 kvstore::sim::RunResult kvstore::sim::run_lineage(const RunOptions& options) {
-  return lineage::Schedule(options).run();
+  RunResult result = lineage::Schedule(options).run();
+  if (!result.good()) return result;
+  RunResult second = lineage::run_clusters(options);
+  second.coverage.add(result.coverage);
+  second.operations += result.operations;
+  second.acknowledged += result.acknowledged;
+  return second;
 }

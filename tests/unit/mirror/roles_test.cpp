@@ -115,6 +115,34 @@ TEST_CASE_FIXTURE(Pair, "a store with data follows only by force, and keeps its 
   }
 }
 
+TEST_CASE_FIXTURE(Pair, "an unfinished copy gives up its own rules only by force") {
+  MirrorPeer with_own_rules = some_peer();
+  with_own_rules.own_rules = true;
+  Site target;
+  target.must(FollowStep{0, with_own_rules, 0, a.head()});
+  const FollowStep replaces_rules{target.version(), some_peer(), 0, a.head()};
+  target.must(sample_rules(auth::Mode::kOff));  // after the mirror has made its step
+  CHECK(target.refusal(replaces_rules).reason == Reason::kMirrorDiverged);
+
+  Site unused;
+  unused.must(FollowStep{0, with_own_rules, 0, a.head()});
+  unused.must(replaces_rules);
+}
+
+TEST_CASE_FIXTURE(Pair, "the fields of a whole cluster are stored, and need their level") {
+  FollowStep whole{b.version(), some_peer(), 0, a.head()};
+  whole.is_whole = true;
+  CHECK(level_of_mirror_step(encode_mirror_step(whole)) == kWholeStandbyLevel);
+  b.must(whole);
+  b.must(ReportStep{b.version(), {.mirror = "m", .cluster_lag_ms = 7, .missing = "a,b"}});
+  b.must(FollowStep{b.version(), some_peer(), 0, a.head()});
+  b.reopen();
+  CHECK(b.state().is_whole);
+  CHECK(b.state().report.cluster_lag_ms == 7);
+  CHECK(b.state().report.missing == "a,b");
+  CHECK(b.state().check_catalog_writable().reason() == Reason::kStandby);
+}
+
 TEST_CASE_FIXTURE(Pair, "a switch and its reverse keep revisions, leases and stored results") {
   a.must(put_once("first", 2));
   b.switch_from(a);

@@ -1,0 +1,116 @@
+#include "mirror/catalog_copy.hpp"
+
+#include <fmt/format.h>
+
+#include "mirror/pump.hpp"
+
+namespace kvstore::mirror {
+namespace {
+
+// A source that runs from old disks may lack keyspaces that it never deleted.
+Failure check_same_history(Side& source, const Side& standby) {
+  Failure failed = failure_of(source.cluster().ask(kv::FeedQuery{standby.status().position}));
+  return failed && needs_base(*failed) ? Failure() : failed;
+}
+
+Failure make_whole(const Side& source, Side& standby) {
+  const kv::MirrorSide& its = standby.status();
+  kv::FollowStep step =
+      kv::follow_step(source.status(), its, source.status().as_peer({}, its.peer.own_rules));
+  step.is_whole = true;
+  return standby.take(step);
+}
+
+}  // namespace
+
+bool can_be_whole(Site& source, Site& target) {
+  return source.is_cluster() && target.is_cluster() &&
+         kv::can_be_whole(source.home().status(), target.home().status());
+}
+
+kv::CatalogPlan plan_copy(Site& source, Site& target, bool force) {
+  const kv::Site& listed = source.view();
+  kv::Strings unpaired;
+  for (const kv::SiteKeyspace& keyspace : target.view().keyspaces) {
+    if (listed.partner_of(keyspace) == nullptr) unpaired.push_back(keyspace.name);
+  }
+  std::ignore = target.read(unpaired, &source);  // one that does not respond stays
+  return kv::plan_catalog(listed, target.view(), force);
+}
+
+Failure copy_catalog(Site& source, Site& standby, bool force) {
+  const kv::CatalogPlan plan = plan_copy(source, standby, force);
+  const Failure own =
+      plan.own.empty() ? Failure() : own_keyspaces_refusal(standby.home(), plan.own);
+  if (!standby.home().status().is_whole) {
+    if (Failure failed = own ? own : make_whole(source.home(), standby.home())) return failed;
+  }
+  const kv::Site &listed = source.view(), &copied = standby.view();
+  if (!kv::copies_catalog(listed.home, copied.home)) return roles_changed();
+  const kv::Site* const recorded = own ? nullptr : &listed;
+  if (!plan.deleted.empty()) {
+    if (Failure failed = check_same_history(source.home(), standby.home())) return failed;
+  }
+  for (const std::string& name : plan.deleted) {
+    if (Failure failed = standby.remove(name, recorded)) return failed;
+  }
+  Failure first;
+  for (const kv::SiteKeyspace* original : plan.put) {
+    Failure failed = standby.put(*original, recorded);
+    if (failed && failed->code == "mirror_changed") return failed;
+    if (!failed || first) continue;
+    first = failed;
+    first->message =
+        fmt::format("cannot copy the keyspace '{}': {}", original->name, first->message);
+  }
+  if (first || own) return first ? first : own;
+  const bool is_recorded =
+      copied.source == listed.home.cluster_id && copied.source_version == listed.catalog_version;
+  return is_recorded || standby.has_changed_catalog() || listed.keyspaces.empty()
+             ? Failure()
+             : standby.record(listed);
+}
+
+Error own_keyspaces_refusal(const Side& target, const kv::Strings& names) {
+  return refusal(
+      fmt::format("{} has {}, which {} not copied from this source, or cannot be read: {}",
+                  target.address(), keyspaces_text(names), names.size() == 1 ? "is" : "are",
+                  target.status().is_whole
+                      ? "'mirror rejoin' saves and deletes such keyspaces"
+                      : "delete such keyspaces, run 'auth unify' if they have their own users, or "
+                        "pass --keyspace default"),
+      "own_keyspaces");
+}
+
+kv::Strings missing_keyspaces(Site& source, Site& target) {
+  const kv::Site& copied = target.view();
+  kv::Strings names;
+  for (const kv::SiteKeyspace& keyspace : source.view().keyspaces) {
+    // Until the pair is whole, a keyspace may have a mirror of its own.
+    if ((copied.home.is_whole ? copied.partner_of(keyspace) : copied.find(keyspace.name)) ==
+        nullptr)
+      names.push_back(keyspace.name);
+  }
+  return names;
+}
+
+Failure fence_keyspaces(Site& successor, Site& former) {
+  const Failure unread = former.read(former.names(), &successor);
+  kv::Strings writable, partners;
+  for (const kv::SiteKeyspace& keyspace : former.view().keyspaces) {
+    if (!keyspace.status || !keyspace.status->is_primary()) continue;
+    writable.push_back(keyspace.name);
+    if (successor.view().partner_of(keyspace) != nullptr) partners.push_back(keyspace.name);
+  }
+  std::ignore = successor.read(partners, &former);  // a fence needs no partner
+  // A rejoin that chooses this cluster promotes `default` before the others.
+  if (Failure failed = former.home().refresh()) return failed;
+  const kv::Site &its = successor.view(), &own = former.view();
+  if (!kv::stops_all_keyspaces(own.home)) return std::nullopt;
+  const Failure failed = in_parallel(writable, [&](size_t i) {
+    return former.side(writable[i]).take(kv::site_fence_step(its, own, *own.find(writable[i])));
+  });
+  return failed ? failed : unread;
+}
+
+}  // namespace kvstore::mirror
