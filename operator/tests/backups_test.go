@@ -6,14 +6,18 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	api "kvstore/operator/api/v1alpha1"
 	"kvstore/operator/internal/kvstore"
+	"kvstore/operator/internal/objects"
 	"kvstore/operator/tests/bed"
 )
 
@@ -186,8 +190,50 @@ func TestStandby(t *testing.T) {
 	west.attach("Mirror", "west", "from: {servers: ['https://kv:8081'], tlsSecretName: kv-root}")
 	reaches[api.KvstoreMirror](s, "west", api.Current, "^Current")
 	west.change("members: 3")
+	s.rollMirror("west")
 	load.verify()
 	s.until("the standby is equal", func() bool { return maps.Equal(s.keys(), west.keys()) })
+	s.equal(slices.Contains(s.claimNames(), "west-mirror"), false)
+}
+
+func (s site) rollMirror(name string) {
+	s.Helper()
+	s.kubectl("rollout", "restart", "deployment/"+name+"-mirror")
+	s.kubectl("rollout", "status", "deployment/"+name+"-mirror", "--timeout="+patience.String())
+	reaches[api.KvstoreMirror](s, name, api.Ready, "^Current")
+}
+
+func TestStandbyOfEtcd(t *testing.T) {
+	s := newSite(t)
+	url := "http://" + net.JoinHostPort(bed.Gateway, "12379")
+	etcd := exec.Command("etcd", "--data-dir="+t.TempDir(), "--listen-client-urls="+url, "--advertise-client-urls="+url,
+		"--listen-peer-urls=http://127.0.0.1:12380")
+	s.check(etcd.Start())
+	s.Cleanup(func() { _, _ = etcd.Process.Kill(), etcd.Wait() })
+	s.create("members: 1, storage: {size: 1Gi, className: growing}")
+	follow := func(key string) {
+		s.attach("Mirror", "kv", "from: {servers: ['"+url+"'], etcd: true}")
+		s.call("GET", "/kv/"+key, "", nil)
+	}
+	remove := func() {
+		s.kubectl("delete", "kvm/kv")
+		s.until("the mirror has stopped", func() bool { return len(s.pods(objects.AgentLabel, "kv-mirror")) == 0 })
+	}
+	s.run("", "etcdctl", "--endpoints="+url, "put", "first", "value")
+	follow("first")
+	s.equal(s.claimNames(), []string{"data-kv-0", "kv-mirror"})
+	s.equal(*get[corev1.PersistentVolumeClaim](s, "kv-mirror").Spec.StorageClassName, "growing")
+	remove()
+
+	// The compaction causes a new base. That deletes a key, so the mirror saves the standby first.
+	s.run("", "etcdctl", "--endpoints="+url, "del", "first")
+	s.run("", "etcdctl", "--endpoints="+url, "put", "second", "value")
+	s.run("", "etcdctl", "--endpoints="+url, "compact", "4")
+	follow("second")
+	s.rollMirror("kv")
+	remove()
+	s.equal(s.claimNames(), []string{"data-kv-0", "kv-mirror"})
+	s.equal(len(bed.Must(filepath.Glob(s.volume("kv-mirror")+"/*/standby-*.snapshot"))), 1)
 }
 
 func (s site) fillKeyspaces(names ...string) {

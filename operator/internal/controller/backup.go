@@ -37,7 +37,11 @@ func (o *operator) reconcileBackup(ctx context.Context, backup *api.KvstoreBacku
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(o.prepareBackup(ctx, s, backup), o.createClaim(ctx, s, backup)); err != nil {
+	err = o.prepareBackup(ctx, s, backup)
+	if backup.Spec.ClaimSize != nil {
+		err = errors.Join(err, o.createClaim(ctx, backup, s.BackupClaim(backup)))
+	}
+	if err != nil {
 		return err
 	}
 	agent, verifier := s.BackupAgent(backup, keep, s.Secrets[s.SecretName(objects.Backup)]), s.VerifyJob(backup)
@@ -119,18 +123,14 @@ func (o *operator) describeBackup(ctx context.Context, s *session, backup *api.K
 	return nil
 }
 
-func (o *operator) createClaim(ctx context.Context, s *session, backup *api.KvstoreBackup) error {
-	if backup.Spec.ClaimSize == nil {
-		return nil
-	}
-	claim := s.BackupClaim(backup)
+func (o *operator) createClaim(ctx context.Context, resource client.Object, claim *corev1.PersistentVolumeClaim) error {
 	if err := o.live.Get(ctx, client.ObjectKeyFromObject(claim), &corev1.PersistentVolumeClaim{}); !apierrors.IsNotFound(err) {
 		return err
 	}
 	if err := o.Create(ctx, claim); err != nil {
 		return err
 	}
-	o.acted(ctx, backup, "Configuring", "creating the claim %s, because it does not exist", claim.Name)
+	o.acted(ctx, resource, "Configuring", "creating the claim %s, because it does not exist", claim.Name)
 	return nil
 }
 

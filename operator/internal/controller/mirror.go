@@ -24,6 +24,11 @@ func (o *operator) reconcileMirror(ctx context.Context, mirror *api.KvstoreMirro
 			return err
 		}
 	}
+	if mirror.Spec.From.Etcd {
+		if err := o.createClaim(ctx, mirror, s.MirrorClaim(mirror)); err != nil {
+			return err
+		}
+	}
 	agent := s.MirrorAgent(mirror, s.Secrets[s.SecretName(objects.Root)], source)
 	if s.HasCheckedSpec() {
 		if err := ensure(ctx, o, mirror, agent); err != nil {

@@ -8,6 +8,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	api "kvstore/operator/api/v1alpha1"
@@ -133,6 +134,12 @@ func (c Cluster) ListJob(owner client.Object, from *api.BackupSource, salt any) 
 	return c.job(owner, p, salt)
 }
 
+// MirrorClaim has no owner, because its snapshots may be the only copy of writes. A standby's member needs four times the data, and so
+// do three snapshots and the next one.
+func (c Cluster) MirrorClaim(mirror *api.KvstoreMirror) *corev1.PersistentVolumeClaim {
+	return &corev1.PersistentVolumeClaim{ObjectMeta: c.Kept(mirror.Name + "-mirror"), Spec: claimSpec(*c.Spec.Storage.Size, c.Spec.Storage.ClassName)}
+}
+
 // MirrorAgent never gets --force, so it refuses a cluster with other data.
 func (c Cluster) MirrorAgent(mirror *api.KvstoreMirror, root, source *corev1.Secret) *appsv1.Deployment {
 	from := mirror.Spec.From
@@ -140,6 +147,7 @@ func (c Cluster) MirrorAgent(mirror *api.KvstoreMirror, root, source *corev1.Sec
 	p.flag("to-tls", p.mountUser("to", c.SecretName(Root)))
 	if servers := strings.Join(from.Servers, ","); from.Etcd {
 		p.flag("from-etcd", servers)
+		p.env("KVSTORE_MIRROR_KEEP_DIR", p.mountClaim("kept", c.MirrorClaim(mirror).Name, false))
 		// The mirror saves the standby before a new base, and refuses to do that in plaintext.
 		if c.Spec.Encryption != nil {
 			p.env("KVSTORE_MIRROR_KEY_FILE", p.mountKey("encryption", c.Spec.Encryption.SecretName))
@@ -151,5 +159,8 @@ func (c Cluster) MirrorAgent(mirror *api.KvstoreMirror, root, source *corev1.Sec
 		p.flag("from-tls", p.mountUser("from", string(from.TLSSecretName)))
 	}
 	p.allowPlaintext(mirror.Spec.AllowPlaintext)
-	return c.agent(mirror, "mirror", p, root, source)
+	agent := c.agent(mirror, "mirror", p, root, source)
+	// The old pod stops first, because a second mirror exits, and the volume attaches to one host. Recreate would wait for a lost host.
+	agent.Spec.Strategy.RollingUpdate = &appsv1.RollingUpdateDeployment{MaxSurge: new(intstr.FromInt32(0)), MaxUnavailable: new(intstr.FromInt32(1))}
+	return agent
 }
