@@ -37,31 +37,48 @@ func (o *operator) reconcileMirror(ctx context.Context, mirror *api.KvstoreMirro
 	} else if err := o.resumeAgent(ctx, s, agent); err != nil {
 		return err
 	}
-	var state struct {
-		Role    string
-		Version int64 // counts the changes of the role
-		LagMs   int64 `json:"lag_ms"`
-		Report  struct{ Error string }
-	}
+	var state mirrorState
 	if err := s.do(ctx, http.MethodGet, "/mirror", nil, &state); err != nil {
 		return err
 	}
-	status, lag := &mirror.Status, time.Duration(state.LagMs)*time.Millisecond
-	status.Role, status.Lag = state.Role, lag.Round(100*time.Millisecond).String()
 	_, problem := s.agents(agent)
+	describeMirror(mirror, state, problem)
+	return s.checkRollout(agent)
+}
+
+// mirrorState is the response to GET /mirror.
+type mirrorState struct {
+	Role         string
+	Version      int64  // counts the changes of the role
+	IsWhole      bool   `json:"whole"`
+	LagMs        int64  `json:"lag_ms"`         // of default
+	ClusterLagMs int64  `json:"cluster_lag_ms"` // of the other keyspaces and of their list
+	Missing      string // the keyspaces without a complete copy
+	Report       struct{ Error string }
+}
+
+func describeMirror(mirror *api.KvstoreMirror, state mirrorState, podProblem string) {
+	status, problem := &mirror.Status, cmp.Or(state.Report.Error, podProblem)
+	lag := time.Duration(max(state.LagMs, state.ClusterLagMs)) * time.Millisecond
+	status.Role, status.Lag = state.Role, lag.Round(100*time.Millisecond).String()
 	switch {
 	case state.Version == 0:
 		status.Role, status.Lag = "", ""
-		status.Set(api.Current, false, "Starting", "the copy has not begun: "+problem)
+		status.Set(api.Current, false, "Starting", "the copy has not begun: "+podProblem)
 	case state.Role == "primary":
 		status.Lag = ""
 		status.Set(api.Current, true, "Primary", "this cluster has taken over")
 	case state.Role == "copying":
-		status.Set(api.Current, false, "Copying", "waiting for the first base: "+cmp.Or(state.Report.Error, problem))
-	case state.Role == "standby" && lag <= lagMax:
+		status.Set(api.Current, false, "Copying", "waiting for the first base: "+problem)
+	case state.Role != "standby" || state.LagMs > lagMax.Milliseconds():
+		status.Set(api.Current, false, "Behind", "the standby does not follow its source: "+problem)
+	case state.Missing != "":
+		status.Set(api.Current, false, "Copying", "waiting for the first base of the keyspaces "+state.Missing+": "+problem)
+	case lag > lagMax:
+		status.Set(api.Current, false, "Behind", "the standby does not follow all keyspaces of its source: "+problem)
+	case state.IsWhole || mirror.Spec.From.Etcd:
 		status.Set(api.Current, true, "Current", "the standby follows its source")
 	default:
-		status.Set(api.Current, false, "Behind", "the standby does not follow its source: "+cmp.Or(state.Report.Error, problem))
+		status.Set(api.Current, true, "Current", "the standby follows only the keyspace default of its source")
 	}
-	return s.checkRollout(agent)
 }
