@@ -186,14 +186,22 @@ func TestStandby(t *testing.T) {
 	west := s.named("west")
 	west.declare("members: 1")
 	s.create("members: 1")
+	s.attach("Keyspace", "events", "replicas: 1, keysMax: 1000")
+	s.put("/keyspaces/events/kv/kept")
 	load := s.startLoad()
 	west.attach("Mirror", "west", "from: {servers: ['https://kv:8081'], tlsSecretName: kv-root}")
+	west.attach("Keyspace", "west-events", "name: events, replicas: 1") // it must neither precede the mirror nor remove the quota
 	reaches[api.KvstoreMirror](s, "west", api.Current, "^Current")
 	west.change("members: 3")
 	s.rollMirror("west")
 	load.verify()
 	s.until("the standby is equal", func() bool { return maps.Equal(s.keys(), west.keys()) })
 	s.equal(slices.Contains(s.claimNames(), "west-mirror"), false)
+
+	west.attach("Keyspace", "west-events", "name: events, replicas: 3")
+	west.verifyKeyspaces("events")
+	reaches[api.KvstoreKeyspace](s, "west-events", api.Available, "^Healthy")
+	reaches[api.KvstoreMirror](s, "west", api.Current, "^Current: the standby follows its source")
 }
 
 func (s site) rollMirror(name string) {

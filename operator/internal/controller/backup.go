@@ -136,13 +136,9 @@ func (o *operator) createClaim(ctx context.Context, resource client.Object, clai
 
 // prepareBackup learns the id of the keyspace, and creates the agent's user there.
 func (o *operator) prepareBackup(ctx context.Context, s *session, backup *api.KvstoreBackup) error {
-	var mirrors map[string]*api.KvstoreMirror
-	if err := list(ctx, o, s.Namespace, nil, &api.KvstoreMirrorList{}, &mirrors); err != nil {
-		return err
-	}
-	for _, mirror := range mirrors {
-		if mirror.ClusterName() == s.Name && mirror.Status.Role == "" && backup.Status.ClusterID == "" {
-			return fmt.Errorf("the mirror %s must begin first, because it needs an empty cluster", mirror.Name)
+	if backup.Status.ClusterID == "" {
+		if err := o.checkMirrorsBegun(ctx, s); err != nil {
+			return err
 		}
 	}
 	prefix, keyspace := "", kvstore.Keyspace{ClusterID: s.Status.ClusterID}
@@ -171,7 +167,7 @@ func (o *operator) widenAgentRole(ctx context.Context, s *session, backup *api.K
 		return err
 	}
 	if err := s.do(ctx, http.MethodPut, path, map[string]any{"exists": true, "cluster_wide": true}, nil); err != nil {
-		if failure, ok := errors.AsType[*kvstore.Error](err); ok && failure.Code == "standby" {
+		if kvstore.IsStandby(err) {
 			return nil
 		}
 		return fmt.Errorf("cannot make the role %s cluster-wide: %w", objects.Backup, err)

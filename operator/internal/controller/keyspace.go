@@ -27,12 +27,22 @@ func (o *operator) reconcileKeyspace(ctx context.Context, resource *api.KvstoreK
 		status.Set(api.Available, false, "Lost", "the keyspace no longer exists: restore it, or create this resource again to get an empty one")
 		return nil
 	case isMissing:
+		if err := o.checkMirrorsBegun(ctx, s); err != nil {
+			return err
+		}
 		settings["name"] = name
 		if err = s.do(ctx, http.MethodPost, "/keyspaces", settings, &keyspace); err == nil {
 			o.acted(ctx, resource, "Creating", "creating the keyspace %s, because it does not exist", name)
 		}
 	case err == nil && (len(staying) != int(spec.Replicas) || keyspace.KeysMax != spec.KeysMax || keyspace.BytesMax != spec.BytesMax.Value()):
-		if err = s.do(ctx, http.MethodPut, "/keyspaces/"+name, settings, nil); err == nil {
+		// A standby has the quotas of its source, but its own replicas.
+		if err = s.do(ctx, http.MethodPut, "/keyspaces/"+name, settings, nil); kvstore.IsStandby(err) {
+			if err = nil; len(staying) == int(spec.Replicas) {
+				break
+			}
+			err = s.do(ctx, http.MethodPut, "/keyspaces/"+name, map[string]any{"replicas": spec.Replicas}, nil)
+		}
+		if err == nil {
 			o.acted(ctx, resource, "Configuring", "changing the keyspace %s, because it differs from the spec", name)
 		}
 	}

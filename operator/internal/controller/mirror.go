@@ -3,6 +3,7 @@ package controller
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"time"
 
@@ -44,6 +45,20 @@ func (o *operator) reconcileMirror(ctx context.Context, mirror *api.KvstoreMirro
 	_, problem := s.agents(agent)
 	describeMirror(mirror, state, problem)
 	return s.checkRollout(agent)
+}
+
+// checkMirrorsBegun returns an error while a change would make a mirror refuse the cluster.
+func (o *operator) checkMirrorsBegun(ctx context.Context, s *session) error {
+	var mirrors map[string]*api.KvstoreMirror
+	if err := list(ctx, o, s.Namespace, nil, &api.KvstoreMirrorList{}, &mirrors); err != nil {
+		return err
+	}
+	for _, mirror := range mirrors {
+		if mirror.ClusterName() == s.Name && mirror.Status.Role == "" {
+			return fmt.Errorf("the mirror %s must begin first, because it needs an empty cluster", mirror.Name)
+		}
+	}
+	return nil
 }
 
 // mirrorState is the response to GET /mirror.

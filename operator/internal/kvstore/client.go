@@ -64,6 +64,12 @@ func StatusOf(err error) int {
 	return 0
 }
 
+// IsStandby reports whether a cluster has refused a change that only its source can make.
+func IsStandby(err error) bool {
+	failure, ok := errors.AsType[*Error](err)
+	return ok && failure.Code == "standby"
+}
+
 // Get reads a document.
 func (c *Client) Get(ctx context.Context, path string, result any) error {
 	return c.Do(ctx, Request{Method: http.MethodGet, Path: path}, result)
