@@ -3,13 +3,16 @@
 Method: changes the users of the real etcd of $ETCD, and reads the standby with their sessions.
 """
 import contextlib
+import os
 import re
+import subprocess
+from pathlib import Path
 
 import grpc
 from etcd_test import TlsEtcd
-from harness import Cluster, Etcd, Stream, basic, equal, wait_for
+from harness import TIMEOUT, Cluster, Etcd, Stream, basic, equal, wait_for
 from harness.pki import Pki
-from mirrors import Mirror, as_root, copy_once, keys, mirror, ok, request, status
+from mirrors import Mirror, as_root, await_copy, command, copy_once, create, keys, mirror, ok, request, status
 
 
 def run(etcd, *lines):
@@ -38,6 +41,33 @@ def session(target, name, password="old"):
 
 def await_read(user, code, key="k"):
     wait_for(f"status {code}", lambda: request(user, "GET", "/kv/" + key)[0] == code)
+
+
+def named_login(output):
+    return re.search(r"--to-user root --to-password-file \S+\.password", output)[0].split()
+
+
+def check_closed(etcd, target, *flags, code=6):
+    """Runs a mirror that must close its standby with a new password.  Returns the flags that it names."""
+    output = mirror("run", etcd, target, "--keep-dir", target.dir / "kept", *flags, code=code)
+    equal(request(target[0], "GET", "/kv/k")[0], 401)
+    login = named_login(output)
+    file = Path(login[-1])
+    equal((file.parent.parent, file.stat().st_mode & 0o777), (target.dir / "kept", 0o600))
+    assert file.read_text() not in output
+    target.use(authorization=basic("root", file.read_text()))
+    return login
+
+
+def check_move_continues(etcd, target, login):
+    run(etcd, "user add later:old", "user grant-role later root", "put later v")
+    flags = *as_root(target, "from", "secret"), *login
+    with Mirror(etcd, target, *flags) as running:
+        await_copy(etcd, target)
+        mirror("switch", etcd, target, *flags)
+        equal(running.bases(), 0)
+    await_read(session(target, "later"), 200, "later")
+    equal(request(target[0].using(authorization=None), "GET", "/kv/later")[0], 401)
 
 
 def test_revocations_arrive():
@@ -88,8 +118,79 @@ def test_the_last_user_and_a_mirror_without_a_login():
         copy_once(etcd, target)
         equal(target.etcdctl("user", "list"), "")
         secure(etcd, target)
-        assert "serves anyone" in mirror("run", etcd, target, code=6)
+        login = check_closed(etcd, target)
         equal(keys(target), ["earlier"])
+        check_move_continues(etcd, target, login)
+
+
+def test_a_root_that_has_arrived_in_part():
+    for before, after in (("user add root:secret", "user grant-role root root"),
+                          ("role add root", "user add root:secret;user grant-role root root"),
+                          ("user add root --no-password", "user delete root;user add root:secret")):
+        with Etcd("--bcrypt-cost=4") as etcd, Cluster() as target:
+            run(etcd, before)
+            copy_once(etcd, target)
+            run(etcd, *after.split(";"), "auth enable")
+            etcd.use(authorization=basic("root", "secret"))
+            if before.endswith(":secret"):
+                assert "the last password of root that arrived" in mirror("run", etcd, target, code=6)
+                equal(request(target[0], "GET", "/kv/k")[0], 401)
+                target.use(authorization=basic("root", "secret"))
+                login = as_root(target, "to", "secret")
+            else:
+                login = check_closed(etcd, target)
+            check_move_continues(etcd, target, login)
+
+
+def test_a_mirror_with_a_useless_login_closes_its_standby():
+    for user, password, code in ("root", "wrong", 6), ("reader", "old", 7):
+        with Etcd("--bcrypt-cost=4") as etcd, Cluster() as target:
+            copy_once(etcd, target)
+            secure(etcd, target, "reader")
+            run(etcd, "role grant-permission reader read health")
+            file = as_root(target, "from", password)[1]
+            check_move_continues(etcd, target, check_closed(etcd, target, "--from-user", user, file, code=code))
+
+
+def test_a_running_mirror_closes_its_standby_despite_a_bad_keep_dir():
+    with Etcd("--bcrypt-cost=4") as etcd, Cluster() as target:
+        (target.dir / "file").touch()
+        run(etcd, "user add root --no-password", "user grant-role root root")
+        with subprocess.Popen(command("run", etcd, target, "--keep-dir", target.dir / "file"), text=True,
+                              stderr=subprocess.PIPE, env=os.environ | {"TMPDIR": str(target.dir)}) as running:
+            await_copy(etcd, target)
+            etcd.auth.AuthEnable()
+            output = running.communicate(timeout=TIMEOUT)[1]
+        equal(request(target[0], "GET", "/kv/k")[0], 401)
+        assert f"--to-password-file {target.dir}/kvstore-mirror-" in output, output
+
+
+def test_a_copy_of_prefixes_is_closed_too():
+    for has_login in False, True:
+        with Etcd("--bcrypt-cost=4") as etcd, Cluster() as target:
+            copy_once(etcd, target, "--prefix=k")
+            from_root = secure(etcd, target)[:2]
+            mirror("run", etcd, target, "--prefix=k", "--allow-open-standby", code=6)
+            equal(keys(target), [])
+            login = check_closed(etcd, target, "--prefix=k", *from_root * has_login, code=5 if has_login else 6)
+            copy_once(etcd, target, "--prefix=k", *from_root, *login)
+            equal(keys(target), ["k"])
+
+
+def test_only_the_standby_of_this_etcd_is_closed():
+    with Etcd("--bcrypt-cost=4") as etcd, Etcd("--bcrypt-cost=4") as other, Cluster() as target:
+        create(target[0], "copy")
+        with Mirror(etcd, target, "--to-keyspace=copy"):
+            await_copy(etcd, target, "copy")
+        secure(other, target)
+        mirror("run", other, target, "--to-keyspace=copy", code=6)
+        equal(keys(target, "copy"), [])
+        from_root = secure(etcd, target)[:2]
+        output = mirror("run", None, target, "--to-keyspace=copy", "--keep-dir", target.dir / "kept",
+                        f"--from-etcd={etcd.address},{etcd.address}", code=6)
+        equal(request(target[0], "GET", "/keyspaces/copy/kv/k")[0], 401)
+        equal(keys(target), [])
+        mirror("switch", etcd, target, "--to-keyspace=copy", *from_root, *named_login(output))
 
 
 def test_a_mirror_without_a_login_closes_its_standby():

@@ -36,6 +36,10 @@ client::Result<pb::ResponseHeader> read_etcd_header(etcd::Client& client, uint64
   return response->header();
 }
 
+std::string etcd_id(const pb::ResponseHeader& header) {
+  return fmt::format("etcd-{:x}", header.cluster_id());
+}
+
 kv::KeyChange change_of(const mvccpb::KeyValue& pair) {
   return {.revision = static_cast<uint64_t>(pair.mod_revision()),
           .key = pair.key(),

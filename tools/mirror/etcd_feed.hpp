@@ -16,6 +16,8 @@ namespace kvstore::mirror {
 // Returns the header of a linearizable read at `revision`, or of the current state.
 client::Result<etcdserverpb::ResponseHeader> read_etcd_header(etcd::Client& client,
                                                               uint64_t revision = 0);
+// Returns the cluster id under which a standby knows this etcd.
+std::string etcd_id(const etcdserverpb::ResponseHeader& header);
 // The change borrows from `pair`.
 kv::KeyChange change_of(const mvccpb::KeyValue& pair);
 

@@ -44,7 +44,7 @@ class EtcdSource final : public Source {
       is_auth_on_ = *is_on;
     }
     kv::MirrorStatus status;
-    status.cluster_id = fmt::format("etcd-{:x}", header->cluster_id());
+    status.cluster_id = etcd_id(*header);
     status.head.revision = static_cast<uint64_t>(header->revision());
     status.auth_on = *is_auth_on_;
     return status;

@@ -40,19 +40,6 @@ Failure raise_alarm(Side& side) {
   return failed ? failed : side.refresh();
 }
 
-// Applies an event that is not in the feed, while a running mirror may move the position.
-Failure apply_event(Side& standby, const kv::SystemEvent& event) {
-  if (event.keys.empty()) return std::nullopt;
-  std::string records;
-  kv::append_feed_record(event, &records);
-  const kv::MirrorStatus& status = standby.status();
-  for (const uint64_t version = status.version;;) {
-    Failure failed = standby.cluster().take(kv::ApplyStep{version, status.position, records});
-    if (Failure unread = standby.refresh()) return unread;
-    if (!failed || failed->code != "mirror_changed" || status.version != version) return failed;
-  }
-}
-
 Failure copy_etcd_rules(Side& from, Side& to) {
   if (to.status().peer.own_rules) return std::nullopt;
   EtcdContext& context = *from.options().etcd;
@@ -162,6 +149,18 @@ void warn_of_root(const client::ClientOptions& from, const client::ClientOptions
 }
 
 }  // namespace
+
+Failure apply_event(Side& standby, const kv::SystemEvent& event) {
+  if (event.keys.empty()) return std::nullopt;
+  std::string records;
+  kv::append_feed_record(event, &records);
+  const kv::MirrorStatus& status = standby.status();
+  for (const uint64_t version = status.version;;) {
+    Failure failed = standby.cluster().take(kv::ApplyStep{version, status.position, records});
+    if (Failure unread = standby.refresh()) return unread;
+    if (!failed || failed->code != "mirror_changed" || status.version != version) return failed;
+  }
+}
 
 Failure switch_etcd(Side& from, Side& to, std::chrono::milliseconds patience, const Log& log) {
   const client::Result<bool> has_alarm = call_alarm(from, etcdserverpb::AlarmRequest::GET);

@@ -8,6 +8,9 @@
 
 namespace kvstore::mirror {
 
+// Applies an event that is not in the feed, while a running mirror may move the position.
+Failure apply_event(Side& standby, const kv::SystemEvent& event);
+
 // Waits up to `patience` for etcd's writers and lease holders to stop, compares both sides, raises
 // the alarm, and promotes `to`.
 Failure switch_etcd(Side& from, Side& to, std::chrono::milliseconds patience, const Log& log);

@@ -2,14 +2,18 @@
 
 #include <algorithm>
 
+#include <fcntl.h>
 #include <fmt/format.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "backup/directory.hpp"
+#include "common/durable_output.hpp"
 #include "common/plaintext.hpp"
 #include "common/process.hpp"
 #include "seal/sealed_file.hpp"
+#include "seal/sha256.hpp"
 #include "wire/handshake.hpp"
 #include "wire/snapshot_file.hpp"
 
@@ -18,6 +22,7 @@ namespace {
 
 constexpr size_t kKeptStatesMax = 3;
 constexpr Bytes kKeptPrefix = "standby-";
+constexpr const char* kPasswordFile = "root.password";
 
 Error not_kept(const Status& why) {
   return refusal(why.message() + ": make room, or pass another --keep-dir", "not_kept");
@@ -33,6 +38,10 @@ Result<std::string> default_directory() {
     return tools::file_error(path);
   if (S_ISDIR(info.st_mode) && info.st_uid == ::geteuid()) return path;
   return invalid(path + " is not a directory of this user");
+}
+
+Result<std::string> directory_or_default(const std::string& directory) {
+  return directory.empty() ? default_directory() : Result<std::string>(directory);
 }
 
 client::Result<wire::SnapshotFileHeader> download_state(Cluster& standby, const seal::KeyPtr& key,
@@ -70,6 +79,30 @@ Status remove_oldest(const std::string& folder) {
   return directory.remove(old);
 }
 
+Result<KeptPassword> keep_password_in(const std::string& directory, const std::string& standby_id) {
+  const Result<std::string> root = directory_or_default(directory);
+  if (!root) return root.status();
+  const std::string folder = *root + "/" + standby_id;
+  if (Status s = tools::make_folders(folder); !s.ok()) return s;
+  // A second mirror must not replace the password of the first.
+  const tools::Descriptor lock(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  ::flock(lock.get(), LOCK_EX);
+  backup::Directory files(folder);
+  KeptPassword password{folder + "/" + kPasswordFile, ""};
+  Status status = files.read(kPasswordFile, [&](Bytes piece) {
+    password.text += piece;
+    return Status();
+  });
+  if (status.code() == Code::kNotFound) {
+    password.text = seal::sha256_hex(seal::Key::random()->bytes());
+    Result<tools::ScratchFile> file = tools::ScratchFile::create_in_memory();
+    status = file ? file->append(password.text) : file.status();
+    if (status.ok()) status = files.put(kPasswordFile, *file);
+  }
+  if (!status.ok()) return status;
+  return password;
+}
+
 }  // namespace
 
 client::Result<std::string> keep_state(Cluster& standby, const KeepOptions& options) {
@@ -78,8 +111,7 @@ client::Result<std::string> keep_state(Cluster& standby, const KeepOptions& opti
       return failed->code == tools::kPlaintextRefused ? refusal(failed->message, "not_kept")
                                                       : *failed;
   }
-  const Result<std::string> root =
-      options.directory.empty() ? default_directory() : Result<std::string>(options.directory);
+  const Result<std::string> root = directory_or_default(options.directory);
   Result<tools::ScratchFile> file = root ? tools::ScratchFile::create() : root.status();
   if (!file) return not_kept(file.status());
   const auto header = download_state(standby, options.key, &*file);
@@ -92,6 +124,22 @@ client::Result<std::string> keep_state(Cluster& standby, const KeepOptions& opti
   if (status.ok()) status = remove_oldest(*root + "/" + folder);
   if (!status.ok()) return not_kept(status);
   return *root + "/" + path;
+}
+
+Result<KeptPassword> keep_password(const std::string& standby_id, const KeepOptions& options) {
+  const Result<KeptPassword> given = keep_password_in(options.directory, standby_id);
+  if (given) return given;
+  // A full or read-only --keep-dir must not leave the standby open.
+  const Result<KeptPassword> other = keep_password_in("", standby_id);
+  return other ? other : given;
+}
+
+bool has_kept_password(const std::string& standby_id, const KeepOptions& options) {
+  return std::ranges::any_of(kv::Strings{options.directory, ""}, [&](const std::string& directory) {
+    const Result<std::string> root = directory_or_default(directory);
+    return root &&
+           ::access(fmt::format("{}/{}/{}", *root, standby_id, kPasswordFile).c_str(), F_OK) == 0;
+  });
 }
 
 }  // namespace kvstore::mirror

@@ -1,4 +1,4 @@
-// Saves the state of a standby before a base replaces it.
+// The files of --keep-dir: the state of a standby before a base replaces it, and root's password.
 #pragma once
 
 #include <string>
@@ -17,5 +17,15 @@ struct KeepOptions {
 // Stores a snapshot durably, removes the standby's oldest ones, and returns the path.  If it cannot
 // be stored, or only as the plaintext of an encrypted store, the code of the error is "not_kept".
 client::Result<std::string> keep_state(Cluster& standby, const KeepOptions& options);
+
+struct KeptPassword {
+  std::string path, text;
+};
+
+// Returns the password that is kept for the standby with this cluster id.  If there is none, it
+// stores a random one durably, in a file that only this user can read.  If `options.directory`
+// fails, it uses the default one.
+Result<KeptPassword> keep_password(const std::string& standby_id, const KeepOptions& options);
+bool has_kept_password(const std::string& standby_id, const KeepOptions& options);
 
 }  // namespace kvstore::mirror

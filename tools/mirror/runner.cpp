@@ -7,6 +7,7 @@
 
 #include "lib/setup_errors.hpp"
 #include "mirror/base_copy.hpp"
+#include "mirror/etcd_open_standby.hpp"
 #include "mirror/etcd_switch.hpp"
 #include "mirror/pairing.hpp"
 #include "mirror/verify.hpp"
@@ -33,20 +34,6 @@ bool is_permanent(const Error& error) {
            error.code != "mirror_changed" && error.code != "no_space";
   return error.kind == kInvalidArgument || error.kind == kPermissionDenied ||
          (error.kind == kUnauthenticated && error.code != "too_many_logins");
-}
-
-// etcd has turned auth on, and the mirror cannot read its users.  The ones that the standby already
-// has are better than none.  Returns `why` with the outcome.
-Error close_standby(Side& standby, Error why) {
-  const kv::MirrorSide& its = standby.status();
-  if (its.role != kv::MirrorRole::kStandby || its.auth_on) return why;
-  const bool is_closed =
-      !its.peer.own_rules &&
-      standby.cluster().client().auth_json("PUT", "", R"({"state":"on","force":true})").ok();
-  why.message += is_closed ? " and --to-user root. The standby now has auth on too, with the last "
-                             "password of root that arrived"
-                           : ". Until then, the standby serves anyone";
-  return why;
 }
 
 // Sorts the prefixes, and drops those that another one includes.
@@ -84,6 +71,7 @@ class Runner {
         pause = kNewKeyspacePause;
         continue;
       }
+      if (is_permanent(error)) error = close_open_standby(options_.from, options_.to, error);
       monitor_.set_error(error.message);
       const bool is_refused = is_permanent(error) && !may_pass(error);
       if (is_refused && !options_.part) return error;
@@ -152,9 +140,6 @@ class Runner {
     client::Result<Side> to = Side::open(options_.to, cancel_);
     if (!to) return to.error();
     client::Result<Side> from = Side::open(options_.from, cancel_);
-    if (!from && from.error().code == "no_user" &&
-        to->status().peer.address == options_.from.address())
-      return close_standby(*to, from.error());
     if (!from) return from.error();
     has_reached_both_ = true;
     if (Failure failed = refresh_both(*to, *from)) return *failed;

@@ -1,0 +1,14 @@
+// Protects the standby of an etcd that has turned auth on, if the mirror cannot copy its users.
+#pragma once
+
+#include "mirror/side.hpp"
+
+namespace kvstore::mirror {
+
+// Call it with each error that repeating cannot fix.  If `to` is an open standby of the etcd
+// `from`, and that has auth on, turns auth on at `to`.  The error then has the code
+// "standby_closed", and tells how to log in.  Returns a transient error if the caller must try
+// again, and `why` if there is nothing to do.
+Error close_open_standby(const SideOptions& from, const SideOptions& to, Error why);
+
+}  // namespace kvstore::mirror
