@@ -78,6 +78,7 @@ int run_mirror_switch(const Options& options, client::Client&, Io& io) {
                                                  !options.mirror.from.is_etcd)
     io.err << "No mirror is running. Start one to keep the new standby up to date.\n";
   const auto log = [&io](const std::string& line) { io.err << escape(line) << '\n'; };
+  sides->from.home().options().etcd->forces_switch = options.force;
   const mirror::Failure failed = mirror::switch_over(*sides, options.mirror.wait, log);
   return failed ? fail(options, io, *failed) : print_new_primary(options, sides->to, io);
 }
@@ -201,6 +202,9 @@ void add_mirror_commands(CLI::App& app, Options& options) {
                "How long to wait for the first copy of new keyspaces, or for etcd's writers and "
                "lease holders to stop")
       ->default_str("1m");
+  planned
+      .add_flag("--force", options.force, "Do not wait out etcd's leases: its clients are stopped")
+      ->needs("--from-etcd");
 
   CLI::App& promote = add_mirror_command(group, options, "promote", run_mirror_promote,
                                          "Make a standby the primary after its source was lost");

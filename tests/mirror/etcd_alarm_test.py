@@ -79,6 +79,35 @@ def test_an_interrupted_switch_keeps_a_lease_that_has_expired_since() -> None:
         equal((keys(target), leases(target)), (["lock/7"], {7: 8000}))
 
 
+def test_a_repeated_switch_does_not_judge_the_leases_again() -> None:
+    with Etcd() as etcd, Cluster() as target:
+        copy_once(etcd, target)
+        etcd.kv.Put(key=b"leader", lease=etcd.lease.LeaseGrant(ID=7, TTL=600).ID)
+        with (before_the_alarm(etcd, target[0].pause) as source,
+              subprocess.Popen(command("switch", None, target, source, "--force")) as switch):
+            wait_for("the alarm", lambda: etcd.maintenance.Alarm().alarms, 3 * TIMEOUT)
+            switch.kill()
+        target[0].resume()
+        equal(status(target)["role"], "standby")
+        mirror("switch", etcd, target)
+        equal(leases(target), {7: 600_000})
+
+
+def test_a_lock_that_is_taken_just_before_the_alarm() -> None:
+    with Etcd() as etcd, Cluster() as target:
+        def lock() -> None:
+            etcd.kv.Put(key=b"leader", lease=etcd.lease.LeaseGrant(ID=7, TTL=600).ID)
+
+        copy_once(etcd, target)
+        with before_the_alarm(etcd, lock) as source:
+            refusal = mirror("switch", None, target, source, code=5)
+        assert "the key 'leader'" in refusal and "alarm disarm" in refusal, refusal
+        assert "the key 'leader'" in mirror("switch", etcd, target, code=5)
+        equal(status(target)["role"], "standby")
+        mirror("switch", etcd, target, "--force")
+        equal((keys(target), leases(target)), (["leader"], {7: 600_000}))
+
+
 def test_a_mirror_stops_etcd_after_a_failover() -> None:
     with Etcd() as etcd, Cluster() as target, Mirror(etcd, target) as running:
         await_copy(etcd, target)

@@ -42,7 +42,7 @@ def test_a_move_keeps_history_and_leases():
                 assert "stop its writers" in mirror("switch", etcd, target, "--wait=1ms", code=5)
             equal(status(target)["role"], "standby")
             last = etcd.lease.LeaseGrant(TTL=600).ID
-            mirror("switch", etcd, target)
+            mirror("switch", etcd, target, "--force")
             ours, theirs = target[0].kv.Range(**ALL), etcd.kv.Range(**ALL)
             revision = theirs.header.revision
             equal((ours.header.revision, ours.kvs), (revision, theirs.kvs))

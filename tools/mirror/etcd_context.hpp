@@ -16,6 +16,7 @@ struct EtcdContext {
   Log log = [](const std::string&) {};
   KeepOptions keep;
   bool allows_open_standby = false;  // see RunOptions
+  bool forces_switch = false;        // the operator vouches for leases that are not judged
 
   std::optional<EtcdRules> rules;  // of the latest snapshot
   EtcdMark base;                   // of the latest base

@@ -5,7 +5,7 @@
 namespace kvstore::mirror {
 namespace {
 
-// etcd's shortest TTL is two seconds by default, and a lease is renewed in its second half.
+// etcd's shortest TTL is two seconds by default, and a lease is renewed in its last second.
 constexpr std::chrono::milliseconds kRenewalPause{200};
 constexpr std::chrono::seconds kRenewalTimeout{5};
 constexpr size_t kRenewalsInFlight = 1000;
@@ -76,8 +76,9 @@ client::Result<LeaseTtls> EtcdLeaseKeeper::finish() {
   return ttls;
 }
 
-LeaseFindings EtcdLeaseKeeper::findings() {
+client::Result<LeaseFindings> EtcdLeaseKeeper::findings() {
   const std::lock_guard lock(mutex_);
+  if (Failure failed = renewals_.observe(client_, {})) return *failed;
   return renewals_.findings();
 }
 

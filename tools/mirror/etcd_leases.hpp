@@ -31,7 +31,8 @@ class EtcdLeaseKeeper {
   // Both return all current leases.  finish() ends the renewals.
   client::Result<LeaseTtls> start();
   client::Result<LeaseTtls> finish();
-  LeaseFindings findings();
+  // Covers every lease and key that etcd had before the call.
+  client::Result<LeaseFindings> findings();
 
  private:
   client::Result<LeaseTtls> take_round();

@@ -18,26 +18,38 @@ namespace {
 
 // etcd's writers count as stopped after this time without a change.
 constexpr std::chrono::seconds kQuietTime{1};
+// etcd rounds the remaining time of a lease to seconds, and the findings are read once a second.
+constexpr std::chrono::seconds kJudgingSlack{2};
+constexpr std::chrono::hours kWaitMax{24};  // the limit of --wait
 // "kvstore" in ASCII.  An alarm names a member, but etcd accepts any id.
 constexpr uint64_t kAlarmMember = 0x6b7673746f7265;
+// A second alarm with this id tells a repeated switch that the leases were not judged.
+constexpr uint64_t kUnjudgedMember = kAlarmMember + 1;
 
 // Unlike NOSPACE, the alarm CORRUPT also refuses deletes, and keeps leases from ending.  It passes
-// through etcd's log, so no member applies a later write.  Returns true if it is raised.
-client::Result<bool> call_alarm(Side& side, etcdserverpb::AlarmRequest::AlarmAction action) {
+// through etcd's log, so no member applies a later write.
+client::Result<etcdserverpb::AlarmResponse> call_alarm(
+    Side& side, etcdserverpb::AlarmRequest::AlarmAction action, uint64_t member) {
   etcdserverpb::AlarmRequest request;
   request.set_action(action);
-  request.set_memberid(kAlarmMember);
+  request.set_memberid(member);
   request.set_alarm(etcdserverpb::CORRUPT);
-  const auto response = side.etcd_client().call<etcdserverpb::AlarmResponse>(
-      "/etcdserverpb.Maintenance/Alarm", request);
-  if (!response) return response.error();
-  return !response->alarms().empty();
+  return side.etcd_client().call<etcdserverpb::AlarmResponse>("/etcdserverpb.Maintenance/Alarm",
+                                                              request);
 }
 
 // Also reads etcd's final revision.
-Failure raise_alarm(Side& side) {
-  const Failure failed = failure_of(call_alarm(side, etcdserverpb::AlarmRequest::ACTIVATE));
+Failure raise_alarm(Side& side, uint64_t member = kAlarmMember) {
+  const Failure failed = failure_of(call_alarm(side, etcdserverpb::AlarmRequest::ACTIVATE, member));
   return failed ? failed : side.refresh();
+}
+
+// Returns true if a switch has raised the alarm after it had judged the leases.
+bool has_judged_leases(const etcdserverpb::AlarmResponse& raised) {
+  const auto has = [&](uint64_t member) {
+    return std::ranges::count(raised.alarms(), member, &etcdserverpb::AlarmMember::memberid) != 0;
+  };
+  return has(kAlarmMember) && !has(kUnjudgedMember);
 }
 
 Failure copy_etcd_rules(Side& from, Side& to) {
@@ -97,18 +109,6 @@ Failure check_copy(Side& from, Side& to, const Log& log) {
   return copy_keys_and_rules(from, to);
 }
 
-Failure take_over(Side& from, Side& to, EtcdLeaseKeeper& keeper, const LeaseTtls& leases,
-                  const Log& log) {
-  from.options().etcd->has_alarm = true;
-  if (Failure failed = raise_alarm(from)) return failed;
-  log(fmt::format("etcd refuses writes after revision {}, because of its alarm CORRUPT.",
-                  from.status().head.revision));
-  log("If this command is interrupted, run it again.");
-  Failure failed = copy_keys_and_rules(from, to);
-  if (failed || (failed = copy_etcd_ttls(keeper, to, leases, log))) return failed;
-  return promote_at(to, from.status().head);
-}
-
 Error still_changes(Side& standby) {
   const uint64_t revision = standby.status().head.revision;
   const std::string key = key_changed_at(standby.cluster(), revision);
@@ -120,6 +120,15 @@ std::string still_renewed(const LeaseGroup& leases) {
   return fmt::format(
       "a client still renews {} in etcd: stop it, or kvstore may grant its lock to another client",
       leases.text());
+}
+
+Error not_judged(const LeaseFindings& found) {
+  const std::chrono::seconds enough = found.sufficient_wait + kJudgingSlack;
+  return refusal(fmt::format(
+      "--wait is too short to tell whether a client still renews {} in etcd, so kvstore might "
+      "grant its lock to another client: {}pass --force if all of etcd's clients are stopped",
+      found.unknown.text(),
+      enough > kWaitMax ? "" : fmt::format("pass --wait {}s, or ", enough.count())));
 }
 
 void warn_of_leases(const LeaseFindings& found, const Log& log) {
@@ -135,7 +144,7 @@ void warn_of_leases(const LeaseFindings& found, const Log& log) {
   }
   if (found.idle.count != 0) {
     log(fmt::format(
-        "Warning: no client has renewed {} for half of its TTL, so its holder counts as stopped. "
+        "Warning: no client has renewed {} for its whole TTL, so its holder counts as stopped. "
         "Stop etcd now, or one that renews later keeps a lock that kvstore grants again.",
         found.idle.text()));
   }
@@ -146,6 +155,55 @@ void warn_of_root(const client::ClientOptions& from, const client::ClientOptions
                   const Log& log) {
   if (from.user == kv::auth::kRootName && to.user == from.user && to.password != from.password)
     log("Warning: root has another password than in etcd. To change it, run 'user passwd root'.");
+}
+
+struct Waiting {
+  Clock::time_point deadline;
+  bool accepts_unknown;  // leases that are not judged
+  bool compares = true;  // all keys
+};
+
+// Returns once etcd's writers and lease holders have stopped.
+client::Result<LeaseFindings> await_clients(Side& from, Side& to, EtcdLeaseKeeper& keeper,
+                                            const Waiting& waiting, const Log& log) {
+  const uint64_t& revision = from.status().head.revision;
+  for (std::string last_line;;) {
+    const uint64_t before = revision;
+    const auto has_stopped = [&](const LeaseFindings& found) {
+      return revision == before && found.renewed.count == 0 && !found.needs_time &&
+             (found.unknown.count == 0 || waiting.accepts_unknown);
+    };
+    // The revision is read last, so an unchanged one shows that no lease has got a key since.
+    const auto read_findings = [&]() -> client::Result<LeaseFindings> {
+      client::Result<LeaseFindings> found = keeper.findings();
+      if (Failure failed = from.refresh()) return *failed;
+      return found;
+    };
+    std::this_thread::sleep_for(kQuietTime);
+    Failure failed = catch_up(from.source(), to);
+    if (failed || (failed = to.refresh())) return *failed;
+    client::Result<LeaseFindings> found = read_findings();
+    if (found && has_stopped(*found) && waiting.compares) {
+      if ((failed = check_copy(from, to, log))) return *failed;
+      found = read_findings();
+    }
+    if (!found || has_stopped(*found)) return found;
+
+    const auto left =
+        std::chrono::floor<std::chrono::milliseconds>(waiting.deadline - Clock::now());
+    std::string line = "Waiting to see whether etcd's leases are in use.";
+    if (revision != before) {
+      if (left.count() < 0) return still_changes(to);
+      line = "Waiting for the writers of etcd to stop.";
+    } else if (found->renewed.count != 0) {
+      if (left.count() < 0) return refusal(still_renewed(found->renewed));
+      line = "Waiting, because " + still_renewed(found->renewed) + ".";
+    } else if (!found->needs_time && found->time_to_judge > left + kJudgingSlack) {
+      // This comes last, because a client that is still at work may yet revoke its lease.
+      return not_judged(*found);
+    }
+    if (std::exchange(last_line, line) != line) log(line);
+  }
 }
 
 }  // namespace
@@ -163,46 +221,40 @@ Failure apply_event(Side& standby, const kv::SystemEvent& event) {
 }
 
 Failure switch_etcd(Side& from, Side& to, std::chrono::milliseconds patience, const Log& log) {
-  const client::Result<bool> has_alarm = call_alarm(from, etcdserverpb::AlarmRequest::GET);
-  if (!has_alarm) return has_alarm.error();
-  from.options().etcd->has_alarm = *has_alarm;
+  EtcdContext& context = *from.options().etcd;
+  const auto raised = call_alarm(from, etcdserverpb::AlarmRequest::GET, kAlarmMember);
+  if (!raised) return raised.error();
+  context.has_alarm = !raised->alarms().empty();
   const client::CancelToken cancel;
   client::Result<etcd::Client> renewer = from.etcd_client().sibling(cancel);
   if (!renewer) return renewer.error();
   renewer->prefer_leader();  // a follower forwards one renewal at a time
   // During the alarm, no lease ends, and the renewal of an expired one would hang.
-  EtcdLeaseKeeper keeper(std::move(*renewer), cancel, /*renews=*/!*has_alarm);
+  EtcdLeaseKeeper keeper(std::move(*renewer), cancel, /*renews=*/!context.has_alarm);
   const auto leases = keeper.start();
   if (!leases) return leases.error();
 
-  const uint64_t& revision = from.status().head.revision;
-  const Clock::time_point deadline = Clock::now() + patience;
-  for (std::string last_line;;) {
-    const uint64_t before = revision;
-    std::this_thread::sleep_for(kQuietTime);
-    Failure failed = catch_up(from.source(), to);
-    if (failed || (failed = to.refresh()) || (failed = from.refresh())) return failed;
-    LeaseFindings found = keeper.findings();
-    const bool is_late = Clock::now() > deadline;
-    if (revision == before && found.renewed.count == 0 && !found.needs_time &&
-        (is_late || !found.has_unknown_lock)) {
-      if ((failed = check_copy(from, to, log))) return failed;
-      found = keeper.findings();
-      if ((failed = from.refresh())) return failed;
-      if (revision == before && found.renewed.count == 0) {
-        warn_of_leases(found, log);
-        warn_of_root(from.options().client, to.options().client, log);
-        return take_over(from, to, keeper, *leases, log);
-      }
-    }
-    if (is_late && revision != before) return still_changes(to);
-    if (is_late && found.renewed.count != 0) return refusal(still_renewed(found.renewed));
-    const std::string line = revision != before ? "Waiting for the writers of etcd to stop."
-                             : found.renewed.count != 0
-                                 ? "Waiting, because " + still_renewed(found.renewed) + "."
-                                 : "Waiting to see whether etcd's leases are in use.";
-    if (std::exchange(last_line, line) != line) log(line);
-  }
+  // An interrupted switch has renewed the leases, so judging them again could take much longer.
+  Waiting waiting{Clock::now() + patience, context.forces_switch || has_judged_leases(*raised)};
+  client::Result<LeaseFindings> found = await_clients(from, to, keeper, waiting, log);
+  if (!found) return found.error();
+  const uint64_t judged_revision = from.status().head.revision;
+  context.has_alarm = true;
+  if (Failure failed = raise_alarm(from)) return failed;
+  const bool has_changed = from.status().head.revision != judged_revision;
+  if (Failure failed = has_changed ? raise_alarm(from, kUnjudgedMember) : Failure()) return failed;
+  log(fmt::format("etcd refuses writes after revision {}, because of its alarm CORRUPT.",
+                  from.status().head.revision));
+  log("If this command is interrupted, run it again.");
+  // A client may have taken a lock just before the alarm.
+  waiting.compares = false;
+  if (has_changed) found = await_clients(from, to, keeper, waiting, log);
+  if (!found) return found.error();
+  warn_of_leases(*found, log);
+  warn_of_root(from.options().client, to.options().client, log);
+  Failure failed = copy_keys_and_rules(from, to);
+  if (failed || (failed = copy_etcd_ttls(keeper, to, *leases, log))) return failed;
+  return promote_at(to, from.status().head);
 }
 
 Failure finish_etcd_switch(Side& from, const Side& to) {

@@ -12,7 +12,7 @@ namespace kvstore::mirror {
 Failure apply_event(Side& standby, const kv::SystemEvent& event);
 
 // Waits up to `patience` for etcd's writers and lease holders to stop, compares both sides, raises
-// the alarm, and promotes `to`.
+// the alarm, and promotes `to`.  A holder counts as stopped once its lease would have expired.
 Failure switch_etcd(Side& from, Side& to, std::chrono::milliseconds patience, const Log& log);
 
 // For a switch that has promoted `to`.  Succeeds if etcd refuses writes, and has none that `to`
