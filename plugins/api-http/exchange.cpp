@@ -176,8 +176,11 @@ void Exchange::send(Response response) {
   if (response.status >= 400) admission_.permit.release();
   status_ = response.status;
   error_code_ = response.error_code;
+  // The keyspace may have appeared since the refusal.  The empty name is always missing.
+  const std::string_view keyspace =
+      request_.group == KeyspaceState::kMissing ? std::string_view() : request_.keyspace;
   const std::string site =
-      sdk::site_of(service_.engine.table(), request_.keyspace, error_code_ == "wrong_cluster");
+      sdk::site_of(service_.engine.table(), keyspace, error_code_ == "wrong_cluster");
   if (!site.empty()) response.headers.add("X-Kvstore-Site", site);
   service_.send(admission_, response, &session_);
   if (is_watch_) count();  // its duration says nothing about the server

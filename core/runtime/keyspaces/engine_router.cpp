@@ -1,5 +1,6 @@
 #include "runtime/keyspaces/engine_router.hpp"
 
+#include <algorithm>
 #include <tuple>
 
 #include <nlohmann/json.hpp>
@@ -51,10 +52,34 @@ std::string EngineRouter::site_of(Bytes keyspace, bool is_foreign) {
     if (const auto role = engine.parts().machine->role()) return role->site_text(is_foreign);
     return is_foreign ? kv::MirrorState().site_text(true) : "";
   };
-  if (keyspace == kDefaultKeyspace)
-    return default_.engine().is_host_only() ? "" : site_in(default_.engine());
-  const Result<std::shared_ptr<HostedReplica>> replica = replicas_->serving(keyspace, 0);
-  return replica ? site_in(*(*replica)->replica().engine()) : "";
+  const Engine& home = default_.engine();
+  if (keyspace == kDefaultKeyspace) {
+    if (!home.is_host_only()) return site_in(home);
+  } else if (const auto replica = replicas_->serving(keyspace, 0)) {
+    return site_in(*(*replica)->replica().engine());
+  }
+  return site_without_replica(keyspace, is_foreign);
+}
+
+// Neither value has an epoch, so that no client takes it for a role.
+std::string EngineRouter::site_without_replica(Bytes keyspace, bool is_foreign) {
+  const Engine& home = default_.engine();
+  const Result<ReplicaRegistry::Location> found = replicas_->locate(keyspace, *home.view());
+  if (!found) {
+    if (home.is_host_only()) return "absent";  // it cannot tell whether its cluster is a standby
+    const auto role = home.parts().machine->role();
+    return role && !role->is_primary() ? "absent" : "";
+  }
+  if (!is_foreign) return "";  // "not_hosted" names the hosts
+  std::string text = "elsewhere";
+  const auto is_visible = [](char c) { return c > ' ' && c <= '~'; };
+  for (const auto& [name, addresses] : found->hosts) {
+    for (const auto& [api, address] : addresses) {
+      if (api == default_.name() && !address.empty() && std::ranges::all_of(address, is_visible))
+        text.append(" ").append(address);
+    }
+  }
+  return text;
 }
 
 template <auto kFunction, typename... Args>

@@ -37,6 +37,7 @@ class EngineRouter {
   Bytes keyspace_of(const kvs_call* call) const;
   Result<std::string> describe(Bytes keyspace);
   std::string site_of(Bytes keyspace, bool is_foreign);
+  std::string site_without_replica(Bytes keyspace, bool is_foreign);
   // Calls the function in the keyspace of the call.
   template <auto kFunction, typename... Args>
   static kvs_status route(void* ctx, const kvs_call* call, Args... args) noexcept;
