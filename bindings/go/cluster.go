@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -57,6 +58,14 @@ func (c *cluster) add(server string, isLearned bool) {
 	}
 }
 
+// learn adds a host that the server from has named.
+func (c *Client) learn(address, from string) {
+	scheme, _, _ := strings.Cut(from, "//")
+	if server, err := c.config.serverURL(scheme + "//" + address); err == nil {
+		c.cluster.add(server, true)
+	}
+}
+
 func (c *cluster) demote(server string) {
 	c.Lock()
 	defer c.Unlock()
@@ -102,6 +111,9 @@ func (c *cluster) observe(response *http.Response, follows bool) (isOwn, hasLeft
 	header := response.Header
 	c.Lock()
 	defer c.Unlock()
+	if c.id == "" && response.StatusCode >= 500 && header.Get(siteField) == "" { // it may be a new copy, which has no role yet
+		return true, false
+	}
 	id := cmp.Or(header.Get("X-Kvstore-Cluster"), c.id)
 	c.id = cmp.Or(c.id, id)
 	before := c.id

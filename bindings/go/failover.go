@@ -22,6 +22,7 @@ const (
 	patienceMin    = time.Second
 	attemptTimeMin = 250 * time.Millisecond // a shorter attempt would only make the outcome unknown
 	attemptTimeMax = 24 * time.Hour
+	noKeyspace     = "keyspace_not_found"
 )
 
 // failover runs the attempts of a call. A late one continues beside the next, and the first result counts.
@@ -248,6 +249,10 @@ func (f *failover) note(a *attempt, failure *Error) {
 	if f.failures[a.server], f.nextAt = failure, time.Now(); len(f.untried) == 0 {
 		f.nextAt = f.nextAt.Add(backoff(f.rounds - 1))
 	}
+	if absence := f.absence(); absence != nil {
+		f.decide(absence)
+		return
+	}
 	if !failure.isWrongServer || f.isPersistent {
 		return
 	}
@@ -255,6 +260,20 @@ func (f *failover) note(a *attempt, failure *Error) {
 	if f.refusals++; f.refusals > 1 && f.areAllWrong() {
 		f.decide(f.exhausted())
 	}
+}
+
+// absence returns an error if all servers lack the keyspace. A silent one counts unless the client has a cluster.
+func (f *failover) absence() (absence *Error) {
+	id, _ := f.cluster.known()
+	for _, server := range f.order(f.ctx, false) {
+		switch failure := f.failures[server]; {
+		case failure != nil && failure.Code == noKeyspace:
+			absence = &Error{Code: failure.Code, Message: failure.Message, status: failure.status}
+		case failure == nil || failure.Code != "" || id != "":
+			return nil
+		}
+	}
+	return absence
 }
 
 func (f *failover) areAllWrong() bool {
@@ -265,16 +284,20 @@ func (f *failover) areAllWrong() bool {
 
 func (f *failover) exhausted() error {
 	var reasons []string
-	var last *Error
+	code := noKeyspace
 	for _, server := range slices.Sorted(maps.Keys(f.failures)) {
-		if last = f.failures[server]; last.status == http.StatusUnauthorized && f.interruption() == nil {
-			return last
+		failure := f.failures[server]
+		if failure.status == http.StatusUnauthorized && f.interruption() == nil {
+			return failure
 		}
-		reasons = append(reasons, server+": "+last.Message)
+		if failure.Code != noKeyspace {
+			code = failure.Code
+		}
+		reasons = append(reasons, server+": "+failure.Message)
 	}
 	text := strings.Join(reasons, "; ")
 	if f.interruption() == nil && f.areAllWrong() {
-		return &Error{Code: last.Code, Message: text}
+		return &Error{Code: code, Message: text}
 	}
 	if f.interruption() == nil && f.call.hasContextDeadline {
 		<-f.ctx.Done()
@@ -300,7 +323,7 @@ func (f *failover) judge(a *attempt) *Error {
 		}
 		f.call.doubt(a.mayHaveSent())
 		return retry("", a.err.Error())
-	case !f.observe(a.response):
+	case !f.observe(a.server, a.response):
 		f.call.doubt(a.response.StatusCode != http.StatusMisdirectedRequest)
 		id, _ := f.cluster.known()
 		return &Error{Code: "wrong_cluster", Message: "it is not of the cluster " + id, retries: true, isWrongServer: true}
@@ -332,6 +355,8 @@ func (f *failover) refusal(a *attempt) *Error {
 		return failure
 	}
 	switch {
+	case e.Code == noKeyspace && a.response.Header.Get(siteField) == "absent": // the primary may have it
+		return &Error{Code: e.Code, Message: e.Message, status: status, retries: true, isWrongServer: true}
 	case e.Code == "wrong_cluster" && f.cluster.moves.Load() > 0: // the request named the cluster that the client has left
 		e.Retryable, f.untried = true, slices.Insert(f.untried, 0, a.server)
 	case e.mayHaveHappened():
@@ -340,11 +365,8 @@ func (f *failover) refusal(a *attempt) *Error {
 	case status == http.StatusUnauthorized && a.token != "": // a file may be about to change
 		e.Retryable = f.replaceToken(a.token, f.call) || f.isPersistent && f.secret.followsFile()
 	}
-	scheme, _, _ := strings.Cut(a.server, "//")
 	for _, host := range e.Hosts {
-		if server, err := f.config.serverURL(scheme + "//" + host.Address); err == nil {
-			f.cluster.add(server, true)
-		}
+		f.learn(host.Address, a.server)
 	}
 	return &Error{Code: e.Code, Message: e.Message, status: status, retries: e.Retryable}
 }

@@ -54,12 +54,14 @@ const (
 )
 
 type search struct {
-	started   time.Time
-	moves     int64
-	done      chan struct{}
-	found     map[string]finding // by server
-	isDemoted bool               // the client's cluster was the last primary
-	isDone    bool
+	started     time.Time
+	moves       int64
+	done        chan struct{}
+	found       map[string]finding // by server
+	switching   map[string]bool    // by the id of a cluster
+	withoutRole map[string]string  // the cluster of each server that does not host the keyspace
+	isDemoted   bool               // the client's cluster was the last primary
+	isDone      bool
 }
 
 // serversWith requires the lock.
@@ -81,15 +83,21 @@ func (s *search) result() (result finding) {
 }
 
 type searches struct {
-	sync.Mutex // also for found, isDemoted and isDone
+	sync.Mutex // also for the fields of a search that change
 	latest     *search
 }
 
 // observe returns false for the response of another cluster.
-func (c *Client) observe(response *http.Response) bool {
+func (c *Client) observe(server string, response *http.Response) bool {
 	isOwn, hasLeft := c.cluster.observe(response, c.config.Cluster == "")
 	if hasLeft {
 		c.openWatches.reopen()
+	}
+	// Only the hosts of another cluster can tell whether it has become the primary.
+	if hosts, ok := strings.CutPrefix(response.Header.Get(siteField), "elsewhere "); ok && !isOwn && c.config.Cluster == "" {
+		for address := range strings.FieldsSeq(hosts) {
+			c.learn(address, server)
+		}
 	}
 	return isOwn
 }
@@ -202,12 +210,10 @@ func (c *Client) findPrimary(ctx context.Context, call *call, moves int64, valid
 			return s, s.result()
 		}
 		if s == nil || s.moves != moves || s.isDone {
-			s = &search{started: time.Now(), moves: moves, done: make(chan struct{}), found: map[string]finding{}}
-			for _, server := range c.order(ctx, false) {
-				s.found[server] = foundUnknown
-			}
+			s = &search{started: time.Now(), moves: moves, done: make(chan struct{}), found: map[string]finding{},
+				switching: map[string]bool{}, withoutRole: map[string]string{}}
 			c.searches.latest = s
-			go c.runSearch(s, s.serversWith(foundUnknown))
+			go c.runSearch(s, c.addServers(ctx, s))
 		}
 		c.searches.Unlock()
 		select {
@@ -220,19 +226,36 @@ func (c *Client) findPrimary(ctx context.Context, call *call, moves int64, valid
 	}
 }
 
+// addServers returns the servers that were new to the search. It requires the lock.
+func (c *Client) addServers(ctx context.Context, s *search) (added []string) {
+	for _, server := range c.order(ctx, false) {
+		if _, ok := s.found[server]; !ok {
+			s.found[server], added = foundUnknown, append(added, server)
+		}
+	}
+	return added
+}
+
+// runSearch also asks the hosts that the servers name.
 func (c *Client) runSearch(s *search, servers []string) {
 	defer close(s.done)
 	ctx, cancel := context.WithTimeout(c.lingering, searchTimeout)
 	defer cancel()
-	finished := make(chan struct{}, len(servers))
-	for _, server := range servers {
-		go func() {
-			c.askForSite(ctx, server, s)
-			finished <- struct{}{}
-		}()
-	}
-	for left := len(servers); left > 0 && c.cluster.moves.Load() == s.moves; left-- {
+	finished := make(chan struct{})
+	for left := len(servers); left > 0 && ctx.Err() == nil && c.cluster.moves.Load() == s.moves; left += len(servers) - 1 {
+		for _, server := range servers {
+			go func() {
+				c.askForSite(ctx, server, s)
+				select {
+				case finished <- struct{}{}:
+				case <-s.done:
+				}
+			}()
+		}
 		<-finished
+		c.searches.Lock()
+		servers = c.addServers(ctx, s)
+		c.searches.Unlock()
 	}
 	c.searches.Lock()
 	defer c.searches.Unlock()
@@ -247,7 +270,7 @@ func (c *Client) askForSite(ctx context.Context, server string, s *search) {
 	}
 	defer response.Body.Close()
 	its := siteOf(response.Header)
-	isOwn := its.cluster != "" && c.observe(response)
+	isOwn := its.cluster != "" && c.observe(server, response)
 	c.searches.Lock()
 	defer c.searches.Unlock()
 	switch {
@@ -255,6 +278,13 @@ func (c *Client) askForSite(ctx context.Context, server string, s *search) {
 		s.found[server] = foundOnlyOwn
 		s.isDemoted = s.isDemoted || its.role == "standby" && its.primaries[0] == id
 	case its.role == "standby" && (its.primaries[0] == id || its.primaries[0] == its.cluster):
-		s.found[server] = foundSwitching
+		s.found[server], s.switching[its.cluster] = foundSwitching, true
+	case its.role == "" && its.cluster != "":
+		s.withoutRole[server] = its.cluster
+	}
+	for other, cluster := range s.withoutRole {
+		if s.switching[cluster] {
+			s.found[other] = foundSwitching
+		}
 	}
 }

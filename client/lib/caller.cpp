@@ -196,6 +196,7 @@ Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
     progress.any_connected = false;
     const int64_t slow_connects = progress.slow_connects;
     progress.refusal.reset();
+    progress.absences.clear();
     progress.any_other_cluster = false;
     progress.pause_max = call.is_urgent ? kBackoffFirst : kBackoffLast;
     progress.notes.clear();
@@ -205,6 +206,9 @@ Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
       if (step == Step::kNextServer) choose_next_server(progress);
     }
     if (progress.incomplete && call.settles_after_round) return *progress.incomplete;
+    // A client that has a cluster waits for an unreachable server, which may have the keyspace.
+    if (progress.lacks_keyspace(waits_for_server_ || !shared_.cluster->id().empty()))
+      return progress.absences.back();
     // A single address gets a second try, which may reach another node.
     const bool has_succeeded = shared_.cluster->has_succeeded();
     const bool is_refused = progress.refusal || progress.any_other_cluster;

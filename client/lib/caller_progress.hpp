@@ -38,6 +38,7 @@ struct Caller::Progress {
   bool accepts_standby = false;  // its search has found no primary, and it needs none
   bool lacks_primary = false;    // it has dropped the response of a standby
   std::optional<Error> refusal;  // of a proxy or another program, in this round
+  std::vector<Error> absences;   // of the servers in this round whose site lacks the keyspace
   std::optional<Error> foreign;  // the last success that was not kvstore's
 
   bool overlaps = false;  // a late attempt continues beside the next one
@@ -48,6 +49,12 @@ struct Caller::Progress {
   // The next server gets this fraction of the remaining time.  The first may be only slow.
   int64_t shares() const {
     return static_cast<int64_t>(notes.empty() ? std::min<size_t>(servers_left, 2) : servers_left);
+  }
+
+  // Returns true if no server of this round has the keyspace.
+  bool lacks_keyspace(bool waits_for_unreachable) const {
+    if (absences.empty() || any_connected || refusal || !pending.empty()) return false;
+    return absences.size() >= notes.size() || (!waits_for_unreachable && Clock::now() < deadline);
   }
 
   void note(const std::string& url, std::string text) {

@@ -125,6 +125,12 @@ Caller::Step Caller::handle_exchange(const Call& call, Exchange& exchange, Progr
       progress.any_connected = true;
       break;
     case ExchangeEnd::kOtherCluster:
+      if (const auto hosts = hosts_elsewhere(exchange)) {
+        progress.note(endpoint.url(), exchange.message);
+        const bool from_tls = endpoint.tls;  // the next lines may destroy `endpoint`
+        for (const Endpoint& host : *hosts) connections_.find_or_add(host, from_tls);
+        return Step::kNextServer;
+      }
       progress.any_other_cluster = true;
       break;
     case ExchangeEnd::kOtherSite:
@@ -166,6 +172,10 @@ Caller::Step Caller::handle_error_response(const Call& call, const HttpResponse&
   if (failure.is_foreign && !failure.retryable && !unknown &&
       (!call.is_write || retries_unknown(call))) {
     progress.refusal = std::move(failure.error);
+    return Step::kNextServer;
+  }
+  if (failure.is_absent) {
+    progress.absences.push_back(std::move(failure.error));
     return Step::kNextServer;
   }
   progress.any_connected = true;

@@ -1,5 +1,6 @@
 // Takes a call from a standby to its primary.  See "Two sites" in bindings/BEHAVIOR.md.
 #include <algorithm>
+#include <deque>
 #include <future>
 #include <utility>
 
@@ -22,17 +23,38 @@ Exchange ask_server(std::unique_ptr<Connection> connection, const char* target, 
   return connection->exchange(request, deadline);
 }
 
-void add_site(const Exchange& health, const Endpoint& server, Caller::Search* search) {
-  using enum Caller::Sites;
-  const Site site(health.response.header(kClusterField), health.response.header(kSiteField));
-  if (health.end == ExchangeEnd::kOtherSite) {
-    search->sites = kSwitching;
-  } else if (site.cluster.empty()) {
-    search->sites = std::max(search->sites, kUnknown);
-    search->unknown.push_back(server.authority());
-  } else if (site.role == "standby" && site.ids.empty()) {
-    search->is_demoted = true;
+// One request of a search.
+struct Probe {
+  Endpoint server;
+  std::future<Exchange> running;
+  Exchange health{};
+
+  Site site() const {
+    return {health.response.header(kClusterField), health.response.header(kSiteField)};
   }
+};
+
+Caller::Search result_of(const std::deque<Probe>& probes) {
+  using enum Caller::Sites;
+  Caller::Search search;
+  for (const Probe& probe : probes) {
+    const Site site = probe.site();
+    // The hosts of a cluster speak for its other nodes, which know no role.
+    const auto is_switching_host = [&site](const Probe& other) {
+      return other.health.end == ExchangeEnd::kOtherSite && site.role.empty() &&
+             !site.cluster.empty() && other.site().cluster == site.cluster;
+    };
+    if (probe.health.end == ExchangeEnd::kOtherSite ||
+        std::ranges::any_of(probes, is_switching_host)) {
+      search.sites = kSwitching;
+    } else if (probe.health.end != ExchangeEnd::kResponded || site.cluster.empty()) {
+      search.sites = std::max(search.sites, kUnknown);
+      search.unknown.push_back(probe.server.authority());
+    } else if (site.role == "standby" && site.ids.empty()) {
+      search.is_demoted = true;
+    }
+  }
+  return search;
 }
 
 std::vector<std::string> member_addresses(const Exchange& status) {
@@ -60,19 +82,28 @@ Caller::Search Caller::find_primary(Deadline deadline) {
   SharedState anonymous = shared_;
   anonymous.credentials = nullptr;
   CancelState stop;
-  std::vector<std::future<Exchange>> responses(connections_.size());
-  for (size_t i = 0; i < responses.size(); ++i) {
-    responses[i] = std::async(std::launch::async, ask_server,
-                              transport_.create(connections_[i].endpoint(), anonymous),
-                              "/api/v1/health", deadline, &stop);
+  std::deque<Probe> probes;
+  const auto ask = [&](size_t index) {
+    const Endpoint& server = connections_[index].endpoint();
+    if (std::ranges::count(probes, server, &Probe::server) != 0) return;
+    probes.push_back(
+        {server, std::async(std::launch::async, ask_server, transport_.create(server, anonymous),
+                            "/api/v1/health", deadline, &stop)});
+  };
+  for (size_t i = 0; i < connections_.size(); ++i) ask(i);
+  // They take turns, so that a silent server does not delay the hosts that another names.
+  for (size_t turn = 0, finished = 0; finished < probes.size(); ++turn) {
+    if (pin.moves() != moves || is_cancelled()) stop.cancel();
+    Probe& probe = probes[turn % probes.size()];
+    if (!probe.running.valid() ||
+        probe.running.wait_for(kSearchCancelInterval) != std::future_status::ready)
+      continue;
+    probe.health = probe.running.get();
+    ++finished;
+    for (const Endpoint& host : hosts_elsewhere(probe.health).value_or(std::vector<Endpoint>()))
+      ask(connections_.find_or_add(host, probe.server.tls));
   }
-  Search found;
-  for (size_t i = 0; i < responses.size(); ++i) {
-    while (responses[i].wait_for(kSearchCancelInterval) != std::future_status::ready) {
-      if (pin.moves() != moves || is_cancelled()) stop.cancel();
-    }
-    add_site(responses[i].get(), connections_[i].endpoint(), &found);
-  }
+  Search found = result_of(probes);
   if (pin.moves() != moves || found.sites == Sites::kSwitching) {
     pin.set_next_search({});
   } else {

@@ -298,8 +298,12 @@ Exchange HttpConnection::read_head(const HttpRequest& request, Deadline deadline
   const std::string cluster = response_head.get(kClusterField, "");
   const std::string site = response_head.get(kSiteField, "");
   if (auto end = check_site(*shared_.cluster, request, sent_cluster_, {cluster, site},
-                            response_head.getStatus()))
+                            response_head.getStatus())) {
+    // A search for the primary needs them.
+    if (shared_.cluster->follows())
+      end->response.headers = {{kClusterField, cluster}, {kSiteField, site}};
     return std::move(*end);
+  }
   Exchange result = read_response(request, response_head, in, deadline, extension);
   if (!has_sent_all_ && result.end == ExchangeEnd::kResponded) {
     result.response.headers.emplace_back("Connection", "close");

@@ -1,12 +1,15 @@
 #include "response.hpp"
 
 #include <algorithm>
+#include <ranges>
 
 #include <kvstore/sdk/text/ascii.hpp>
 #include <kvstore/sdk/text/json.hpp>
 
 namespace kvstore::client {
 namespace {
+
+constexpr size_t kHostsMax = 14;  // the replicas of a keyspace, including those that leave
 
 uint64_t number_or_zero(std::string_view text) {
   return sdk::parse_number<uint64_t>(text).value_or(0);
@@ -52,7 +55,6 @@ bool is_not_done(const Json& error) {
 }
 
 std::vector<Endpoint> redirects_of(const Json& error) {
-  constexpr size_t kHostsMax = 14;  // the replicas of a keyspace, including those that leave
   std::vector<Endpoint> servers;
   const auto add = [&servers](const Json& node) {
     const std::string address = get_string(node, "api_address");
@@ -89,10 +91,24 @@ ErrorResponse read_error_response(const HttpResponse& response, bool is_write) {
     const bool not_done = is_not_done(*error);
     out.error = error_of(*error, response.status, is_write);
     out.retryable = get_bool(*error, "retryable") && (not_done || !is_write);
+    out.is_absent =
+        out.error.code == "keyspace_not_found" && response.header(kSiteField) == "absent";
     if (response.status == 421 && out.retryable) out.redirects = redirects_of(*error);
   }
   out.error.current_revision = read_etag(response);
   return out;
+}
+
+std::optional<std::vector<Endpoint>> hosts_elsewhere(const Exchange& exchange) {
+  auto words = std::views::split(exchange.response.header(kSiteField), ' ');
+  if (exchange.end != ExchangeEnd::kOtherCluster || words.empty() ||
+      std::string_view(words.front()) != "elsewhere")
+    return std::nullopt;
+  std::vector<Endpoint> hosts;
+  for (const auto address : words | std::views::drop(1) | std::views::take(kHostsMax)) {
+    if (auto host = parse_endpoint(std::string_view(address))) hosts.push_back(std::move(*host));
+  }
+  return hosts;
 }
 
 ResponseInfo read_info(const HttpResponse& response, const Endpoint& endpoint) {

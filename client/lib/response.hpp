@@ -1,6 +1,7 @@
 // Interprets server responses.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -18,6 +19,7 @@ struct ErrorResponse {
   Error error;
   bool retryable = false;   // safe to retry later or on another server
   bool is_foreign = false;  // from a proxy or another program
+  bool is_absent = false;   // this site lacks the keyspace, but its primary may have it
   // The servers that accept this request instead: the leader, or the hosts of the keyspace.
   std::vector<Endpoint> redirects;
 };
@@ -25,6 +27,10 @@ struct ErrorResponse {
 // Parses an unsuccessful response.  If `is_write` is true and the response does not state the
 // outcome, the error is kUnknownOutcome.
 ErrorResponse read_error_response(const HttpResponse& response, bool is_write);
+
+// Returns the hosts that a node of another cluster names because it is not one itself.  Only they
+// can tell whether that cluster has become the primary.  Returns nullopt for other responses.
+std::optional<std::vector<Endpoint>> hosts_elsewhere(const Exchange& exchange);
 
 // Returns true for a rejected token whose file may be about to change.
 inline bool awaits_credential(const SharedState& shared, const Error& error) {

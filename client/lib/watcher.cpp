@@ -187,16 +187,22 @@ bool Watcher::handle_exchange(const Exchange& exchange, const Endpoint& server) 
     const auto revision = checker_.read_revision();
     if (!revision && revision.error().code == "wrong_cluster") return stop(revision.error());
   }
+  const bool from_tls = server.tls;  // adding a host may destroy `server`
   if (exchange.end != ExchangeEnd::kResponded) {
     notes_ += "; " + server.url() + ": " + exchange.message;
+    for (const Endpoint& host : hosts_elsewhere(exchange).value_or(std::vector<Endpoint>()))
+      connections_.find_or_add(host, from_tls);
     return true;
   }
   if (exchange.response.status == 200) return true;
   ErrorResponse refusal = read_error_response(exchange.response, false);
   notes_ += "; " + server.url() + ": " + refusal.error.message;
-  const bool from_tls = server.tls;  // the next line may destroy `server`
   for (const Endpoint& host : refusal.redirects) connections_.find_or_add(host, from_tls);
   if (refusal.retryable || (refusal.is_foreign && !is_last_hope)) return true;
+  if (refusal.is_absent) {  // a read asks the other servers too
+    const auto revision = checker_.read_revision();
+    return revision || revision.error().code != refusal.error.code || stop(revision.error());
+  }
   if (awaits_credential(shared_, refusal.error) && may_change()) return true;
   // An old server does not know the parameter.
   if (refusal.error.code == "invalid" && std::exchange(can_ask_for_heartbeats_, false)) return true;

@@ -22,6 +22,7 @@ CROWD = 64  # further calls for leases would need too many descriptors to overla
 PATIENCE_MIN = 1
 SLOW_LINK = 32 << 10  # bytes per second; a second copy of a request would compete for it
 ATTEMPT_TIME_MIN, ATTEMPT_TIME_MAX = 0.25, 86_400
+NO_KEYSPACE = "keyspace_not_found"
 _decode = json.JSONDecoder().raw_decode
 
 
@@ -231,10 +232,19 @@ class Attempts:
             raise self._exhausted()
         self._refusals += isinstance(failure, _Refused)
         self._next_at = 0 if self._untried else monotonic() + backoff(self._rounds - 1)
+        if absence := self._absence():
+            return self._decide(absence)
         # A single address gets a second try, which may reach another node.
         if self._refusals > 1 and not self._is_persistent and all(
                 isinstance(self._failures.get(each), _Refused) for each in self._cluster.servers):
             self._decide(self._exhausted())
+
+    def _absence(self) -> KvstoreError | None:
+        """Returns an error if all servers lack the keyspace.  A silent one counts unless the client has a cluster."""
+        failures = [self._failures.get(each) for each in self._cluster.servers]
+        if all(each and (each.code == NO_KEYSPACE or not (each.code or self._cluster.id)) for each in failures):
+            return next((KvstoreError(str(each), each.code) for each in failures if each and each.code), None)
+        return None
 
     def _exhausted(self) -> KvstoreError:
         failures = [*self._failures.values()]
@@ -243,7 +253,7 @@ class Attempts:
             if isinstance(failure.__cause__, KvstoreError):
                 return failure.__cause__
         if failures and all(isinstance(failure, _Refused) for failure in failures):
-            return KvstoreError(reasons, failures[0].code)
+            return KvstoreError(reasons, next((each.code for each in failures if each.code != NO_KEYSPACE), NO_KEYSPACE))
         if not reasons and isinstance(self._call.failure, UnavailableError):
             return copy(self._call.failure)
         return unavailable(self._scope, reasons or "no response in time")
@@ -291,6 +301,8 @@ class Attempts:
         retry, final = _Retry(error["message"], error["code"]), error_of(error, status)
         if error["code"] == "request_too_old":
             return final
+        if error["code"] == NO_KEYSPACE and attempt.connection.headers.get(SITE) == b"absent":  # the primary may have it
+            return _Refused(error["message"], NO_KEYSPACE)
         if error["code"] == "wrong_cluster" and self._cluster.moves:  # the request named the cluster that the client has left
             self._untried.append(attempt.connection.server)
             return retry

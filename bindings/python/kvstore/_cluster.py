@@ -121,7 +121,10 @@ class Cluster:
         headers = response.headers
         if not (cluster := headers.get(b"X-Kvstore-Cluster", b"").decode("latin1")):
             return True
+        if not self.id and response.status >= 500 and SITE not in headers:  # it may be a new copy, which has no role yet
+            return True
         if (cluster != self.id or headers.get(SITE) != self._site or not self._origin) and not self._follow(cluster, response):
+            self._learn_hosts(response)
             return False
         try:
             response.revision, term = int(headers[b"X-Kvstore-Revision"]), int(headers.get(b"X-Kvstore-Term", 0))
@@ -133,6 +136,12 @@ class Cluster:
         if term > self.term:
             self.term = term
         return True
+
+    def _learn_hosts(self, response: Connection) -> None:
+        """Only the hosts of another cluster can tell whether it has become the primary."""
+        word, *hosts = response.headers.get(SITE, b"").decode("latin1").split(" ")
+        for address in hosts if word == "elsewhere" and not self._settings.cluster else ():
+            self.learn(address, bool(response.server.tls))
 
     def _follow(self, cluster: str, response: Connection) -> bool:
         if self._settings.cluster:

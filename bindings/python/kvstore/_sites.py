@@ -10,7 +10,7 @@ from ._attempts import Attempts, unavailable
 from ._call import Call, header
 from ._cluster import site_of
 from ._errors import KvstoreError, UnauthenticatedError
-from ._http import Server
+from ._http import Connection, Server
 from ._runtime import backoff
 from ._scope import Lane, Scope, Signal
 
@@ -35,6 +35,8 @@ class _Search:
         self.started, self.moves, self.done = monotonic(), moves, Signal()
         self.found, self.pending = dict.fromkeys(servers, _Found.UNKNOWN), set(servers)
         self.is_demoted = False  # the client's cluster was the last primary
+        self.switching: set[str] = set()  # ids of clusters
+        self.without_role: dict[Server, str] = {}  # the cluster of each server that does not host the keyspace
 
     def result(self) -> _Found:
         return max(self.found.values())
@@ -128,15 +130,35 @@ class Sites:
                 return search
 
     async def _ask(self, server: Server, search: _Search) -> None:
+        """The hosts that the server names join the search."""
         cluster = self._cluster
         with suppress(KvstoreError, OSError, ValueError):
             response = await cluster.health(server, self._caller.lingering, SEARCH_TIMEOUT, header("X-Kvstore-Cluster", cluster.id))
-            its_id, (role, _, primaries) = response.headers.get(b"X-Kvstore-Cluster"), site_of(response)
-            if its_id and cluster.observe(response):
+            if its_id := response.headers.get(b"X-Kvstore-Cluster", b"").decode("latin1"):
+                self._note(search, server, its_id, response)
+        with self._mutex:
+            is_over = cluster.moves != search.moves or monotonic() >= search.started + SEARCH_TIMEOUT
+            hosts = [] if is_over else [each for each in cluster.servers if each not in search.found]
+            search.found = search.found | dict.fromkeys(hosts, _Found.UNKNOWN)  # other threads may be iterating
+            search.pending = search.pending - {server} | {*hosts}
+            is_done = is_over or not search.pending
+        for host in hosts:
+            self._caller.runtime.spawn(self._ask(host, search), may_block=True)
+        if is_done:
+            search.done.set()
+
+    def _note(self, search: _Search, server: Server, its_id: str, response: Connection) -> None:
+        cluster, (role, _, primaries) = self._cluster, site_of(response)
+        is_own = cluster.observe(response)
+        with self._mutex:
+            if is_own:
                 search.is_demoted |= role == "standby" and primaries[0] == cluster.id
                 search.found[server] = _Found.ONLY_OWN
-            elif its_id and role == "standby" and primaries[0] in (cluster.id, its_id.decode("latin1")):
+            elif role == "standby" and primaries[0] in (cluster.id, its_id):
                 search.found[server] = _Found.SWITCHING
-        search.pending.discard(server)
-        if not search.pending or cluster.moves != search.moves:
-            search.done.set()
+                search.switching.add(its_id)
+            elif not role:
+                search.without_role[server] = its_id
+            for other, its_cluster in search.without_role.items():
+                if its_cluster in search.switching:
+                    search.found[other] = _Found.SWITCHING

@@ -65,15 +65,27 @@ export class Cluster {
   }
 
   /** Returns false for the response of another cluster. */
-  observe(reply: Reply): boolean {
+  observe(server: string, reply: Reply): boolean {
+    // It may be a new copy, which has no role yet.
+    if (!this.id && reply.status >= 500 && !reply.header("x-kvstore-site")) return true;
     const id = reply.header("x-kvstore-cluster") ?? this.id, revision = Number(reply.header("x-kvstore-revision"));
     const isNews = (this.id ||= id) !== id || !this.#origin || reply.header("x-kvstore-site") !== this.#site;
     if (isNews && !this.settings.cluster) this.#follow(reply);
-    if (this.id !== id) return false;
+    if (this.id !== id) {
+      this.#learnHosts(server, reply);
+      return false;
+    }
     if (revision) this.heardAt = performance.now();
     this.revision = Math.max(this.revision, revision || 0);
     this.term = Math.max(this.term, Number(reply.header("x-kvstore-term")) || 0);
     return true;
+  }
+
+  /** Only the hosts of another cluster can tell whether it has become the primary. */
+  #learnHosts(server: string, reply: Reply): void {
+    const [word, ...hosts] = (reply.header("x-kvstore-site") ?? "").split(" ");
+    if (word !== "elsewhere" || this.settings.cluster) return;
+    for (const address of hosts) this.learn(address, server.startsWith("https:"));
   }
 
   #follow(reply: Reply): void {

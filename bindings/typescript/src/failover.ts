@@ -15,6 +15,7 @@ const SLOW_LINK_FACTOR = 32;
 // A shorter attempt would only make the outcome unknown.
 const ATTEMPT_MS_MIN = 250, ATTEMPT_MS_MAX = 86_400_000;
 const RESPONSE_LENGTH_MAX = 256 << 20;
+const NO_KEYSPACE = "keyspace_not_found";
 
 /** An attempt failed, and another may succeed. If none does, a cause is the final error. */
 class Retry extends KvstoreError {}
@@ -219,10 +220,20 @@ export class Failover {
     this.#failures.set(attempt.server, failure);
     if (this.call.path === SHARED && !this.#pending.size) throw this.#exhausted();
     this.#nextAt = this.#untried.length ? 0 : performance.now() + backoffMs(this.#rounds - 1);
+    const absence = this.#absence();
+    if (absence) return this.#decide(absence);
     // A single address gets a second try, which may reach another node.
     if (failure instanceof Refused && ++this.#refusals > 1 && !this.#isPersistent && this.#haveAllRefused()) {
       this.#decide(this.#exhausted());
     }
+  }
+
+  /** Returns an error if all servers lack the keyspace. A silent one counts unless the client has a cluster. */
+  #absence(): KvstoreError | undefined {
+    const { id, servers } = this.caller.cluster, failures = servers.map((server) => this.#failures.get(server));
+    const absence = failures.find((each) => each?.code === NO_KEYSPACE);
+    const isFinal = failures.every((each) => each && (each.code === NO_KEYSPACE || !(each.code || id)));
+    return absence && isFinal ? new KvstoreError(absence.message, absence.code) : undefined;
   }
 
   #haveAllRefused(): boolean {
@@ -233,7 +244,7 @@ export class Failover {
     const failures = [...this.#failures.values()], cause = failures.find((failure) => failure.cause)?.cause;
     const reasons = Array.from(this.#failures, ([server, { message }]) => `${server}: ${message}`).join("; ");
     if (cause) return cause as KvstoreError;
-    if (this.#haveAllRefused()) return new KvstoreError(reasons, failures[0].code);
+    if (this.#haveAllRefused()) return new KvstoreError(reasons, failures.find(({ code }) => code !== NO_KEYSPACE)?.code ?? NO_KEYSPACE);
     if (!reasons && this.call.failure instanceof UnavailableError) return this.call.failure;
     return unavailable(this.call, reasons || "no response in time");
   }
@@ -241,7 +252,7 @@ export class Failover {
   /** Returns a document, a stream or an error. */
   #judge(attempt: Attempt, reply: Reply, text: string): object {
     const { call, caller: { cluster } } = this, { server, exchange } = attempt, { status } = reply;
-    if (!cluster.observe(reply)) {
+    if (!cluster.observe(server, reply)) {
       this.#doubt(status !== 421);
       return new Refused(`it is not of the cluster ${cluster.id}`, "wrong_cluster");
     }
@@ -249,14 +260,15 @@ export class Failover {
     if (isSuccess && call.streams) return { server, exchange, reply } satisfies Stream;
     const document = tryToParse<{ error?: WireError; results?: WireResult[] }>(text);
     this.#doubt(exchange.mayRepeat && [429, 503].includes(status));
-    if (!isSuccess || !document) return this.#refusal(attempt, status, document?.error);
+    if (!isSuccess || !document) return this.#refusal(attempt, reply, document?.error);
     const temporary = call.path === "/batch" && document.results?.find((result) => result.error?.retryable)?.error;
     if (!temporary) return document;
     this.#doubt(true);
     return new Retry(temporary.message, "");
   }
 
-  #refusal({ server, token }: Attempt, status: number, error?: WireError): KvstoreError {
+  #refusal({ server, token }: Attempt, reply: Reply, error?: WireError): KvstoreError {
+    const { status } = reply;
     if (!error?.committed) {
       const isRefused = status >= 300 && status < 500;
       const Kind = isRefused && status !== 408 && status !== 429 && !this.#isPersistent ? Refused : Retry;
@@ -266,6 +278,8 @@ export class Failover {
     const { cluster, session } = this.caller, { message, code } = error, isRejected = status === 401 && token && session;
     for (const { api_address = "" } of error.hosts ?? []) cluster.learn(api_address, server.startsWith("https:"));
     this.#doubt(mayHaveHappened(error));
+    // The primary may have it.
+    if (code === NO_KEYSPACE && reply.header("x-kvstore-site") === "absent") return new Refused(message, code);
     if (code === "wrong_cluster" && cluster.moves) { // the request named the cluster that the client has left
       this.#untried.unshift(server);
       return new Retry(message, code);

@@ -17,6 +17,10 @@ interface Search {
   moves: number;
   /** By server. */
   found: Map<string, number>;
+  /** The ids of clusters. */
+  switching: Set<string>;
+  /** The cluster of each server that does not host the keyspace. */
+  withoutRole: Map<string, string>;
   /** The client's cluster was the last primary. */
   isDemoted?: boolean;
   running?: Promise<unknown>;
@@ -121,28 +125,36 @@ export class Sites {
   }
 
   #begin(): Search {
-    const { cluster } = this.caller, found = new Map(cluster.servers.map((server) => [server, UNKNOWN]));
-    const search: Search = { started: performance.now(), moves: cluster.moves, found };
+    const { cluster } = this.caller, timeout = AbortSignal.timeout(SEARCH_TIMEOUT_MS);
+    const search: Search = { started: performance.now(), moves: cluster.moves, found: new Map(), switching: new Set(), withoutRole: new Map() };
     search.running = new Promise((resolve) => {
-      Promise.allSettled(cluster.servers.map(async (server) => {
-        await this.#ask(server, search).catch(() => {});
-        if (cluster.moves !== search.moves) resolve(undefined);
-      })).then(resolve);
+      // The hosts that a server names join the search.
+      const askNewServers = (): Promise<unknown> => Promise.all(cluster.servers.filter((server) => !search.found.has(server)).map(async (server) => {
+        search.found.set(server, UNKNOWN);
+        await this.#ask(server, search, timeout).catch(() => {});
+        if (cluster.moves !== search.moves || timeout.aborted) resolve(undefined);
+        else await askNewServers();
+      }));
+      askNewServers().then(resolve);
     }).then(() => (search.running = undefined));
     return search;
   }
 
-  async #ask(server: string, search: Search): Promise<void> {
+  async #ask(server: string, search: Search, timeout: AbortSignal): Promise<void> {
     const { cluster, settings, transport } = this.caller, headers = { "X-Kvstore-Cluster": cluster.id };
     const exchange = transport.send({ method: "GET", server, target: `${settings.root}/health`, headers });
     try {
-      const reply = await until(exchange.reply, AbortSignal.timeout(SEARCH_TIMEOUT_MS)), { id, role, primaries } = siteOf(reply);
-      if (id && cluster.observe(reply)) {
+      const reply = await until(exchange.reply, timeout), { id, role, primaries } = siteOf(reply);
+      if (id && cluster.observe(server, reply)) {
         search.found.set(server, ONLY_OWN);
         search.isDemoted ||= role === "standby" && primaries[0] === id;
       } else if (role === "standby" && [cluster.id, id].includes(primaries[0])) {
         search.found.set(server, SWITCHING);
+        search.switching.add(id);
+      } else if (id && !role) {
+        search.withoutRole.set(server, id);
       }
+      for (const [other, its] of search.withoutRole) if (search.switching.has(its)) search.found.set(other, SWITCHING);
     } finally {
       exchange.abort();
     }
