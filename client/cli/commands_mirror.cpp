@@ -176,7 +176,8 @@ void add_mirror_commands(CLI::App& app, Options& options) {
   run.add_option("--metrics", given.metrics_address, "Serve /metrics for Prometheus here")
       ->type_name("HOST:PORT");
   run.add_option("--keep-dir", options.output,
-                 "Save the standby here before a base from etcd replaces keys (default: "
+                 "Save the standby here before a base from etcd replaces keys, and a generated "
+                 "password of root (default: "
                  "kvstore-mirror-UID in TMPDIR or /var/tmp)")
       ->envname("KVSTORE_MIRROR_KEEP_DIR")
       ->type_name("DIR");

@@ -352,6 +352,9 @@ was restored or created again.  --force needs a source whose revision is above t
 remove it afterwards.  Even then, the mirror refuses a target that has a running mirror, one that
 has taken over as the primary, and one from which the source itself is copied.
 
+If the source turns auth on and the mirror cannot copy its users, the mirror turns auth on at the
+standby, and exits.  Unless root has a password there, it stores a new one in --keep-dir.
+
 With --from-etcd, run it near etcd, with room for twice etcd's database in TMPDIR.  After a long
 stop, it catches up slowly if 1,000 revisions have more than 16 MiB.
 )"},
@@ -364,6 +367,9 @@ The target must be a direct standby of the primary.  The command first checks th
 or full disk would make it refuse puts; 5% of limits.quota_bytes must be free.  After an
 interruption, repeat the command.  Until then, both clusters may refuse writes.  A running mirror
 reverses its direction, also after a restart with its old options.
+
+With --from-etcd, it waits until each lease with a key would have expired, because a client may
+still hold it.  It refuses if --wait is too short.  --force skips this wait.
 )"},
     {"mirror promote", R"(
 The revision rises by a large random number, so that no other site issues the same ones, and the

@@ -13,7 +13,7 @@ from harness.relay import Link, Relay
 from harness.servers import Node
 from sites_test import LANGUAGES, TTL, Clients, put_all
 
-from mirror.mirrors import CLIENT, Mirror, create, keys, mirror, ok, request, status, urls
+from mirror.mirrors import CLIENT, Mirror, copy_once, create, keys, mirror, ok, request, status, urls
 
 NOT_FOUND = ["keyspace_not_found"]
 PATIENT = 300  # with this timeout, a client that waited for it would fail the case
@@ -183,16 +183,9 @@ def test_a_copy_without_a_role_does_not_decide_the_cluster() -> None:
 
 
 def test_a_refused_management_call_goes_to_the_primary() -> None:
-    def serve(link: Link) -> None:
-        """Only the standby of a whole cluster refuses the call, but each one refuses a put."""
-        head, body = link.read_request()
-        head = head.replace(b"POST /api/v1/keyspaces", b"PUT /api/v1/kv/k").replace(b"application/json", b"text/plain")
-        for piece in link.exchange(head, body):
-            link.client.sendall(piece)
-
-    with Cluster() as east, Cluster() as west, Relay(west[0].http_port, serve) as standby:
-        pair(east, west, "default")
-        done = subprocess.run([CLIENT, "--server", f"{standby.address},{urls(east)}", "keyspace", "create", "shop"],
+    with Cluster() as east, Cluster() as west:
+        copy_once(east, west)
+        done = subprocess.run([CLIENT, "--server", f"{urls(west)},{urls(east)}", "keyspace", "create", "shop"],
                               capture_output=True, timeout=TIMEOUT, check=False)
         assert done.returncode == 0, done
         equal([request(site[0], "GET", "/keyspaces/shop")[0] for site in (east, west)], [200, 404])

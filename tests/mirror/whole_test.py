@@ -4,6 +4,7 @@ Method: real clusters at their defaults.  whole_switch_test.py has the switches 
 """
 import json
 import urllib.request
+from pathlib import Path
 
 from harness import Cluster, basic, equal, free_port, wait_for
 from mirrors import (Mirror, as_root, await_copy, await_whole_copy, client, copy_once, create, keys, listed, mirror, ok,
@@ -271,6 +272,22 @@ def test_a_killed_switch_is_finished_after_the_keyspaces_have_changed():
         with Mirror(east, west):
             await_whole_copy(west, east)
         equal(roles(west), {"default": "primary", "new": "primary", "orders": "primary"})
+
+
+def test_a_mirror_without_a_login_closes_all_keyspaces():
+    with Cluster(settings=FAST_LOGINS) as east, Cluster(settings=FAST_LOGINS) as west:
+        create_with_key(east, "orders")
+        copy_all_once(east, west)
+        turn_auth_on(east)
+        output = mirror("run", east, west, f"--keep-dir={west.dir}/kept", code=6)
+        for name in "default", "orders":
+            equal(request(west[0], "GET", f"/keyspaces/{name}/kv/k")[0], 401)
+        login = output[output.index("--to-user root"):].split()[:4]
+        west.use(authorization=basic("root", Path(login[-1]).read_text()))
+        ok(east[0], "PUT", "/auth/users/ann", {"password": "hers", "roles": ["root"]})
+        put(east, "orders", "later")
+        copy_all_once(east, west, "--allow-open-raft-port", *as_root(east, "from", "secret"), *login)
+        ok(west[0].using(authorization=basic("ann", "hers")), "GET", "/keyspaces/orders/kv/later")
 
 
 def test_a_revoked_user_sees_no_later_write_on_the_standby():

@@ -7,8 +7,8 @@
 
 #include "lib/setup_errors.hpp"
 #include "mirror/base_copy.hpp"
-#include "mirror/etcd_open_standby.hpp"
 #include "mirror/etcd_switch.hpp"
+#include "mirror/open_standby.hpp"
 #include "mirror/pairing.hpp"
 #include "mirror/verify.hpp"
 
@@ -71,7 +71,9 @@ class Runner {
         pause = kNewKeyspacePause;
         continue;
       }
-      if (is_permanent(error)) error = close_open_standby(options_.from, options_.to, error);
+      // The `default` of a whole cluster closes its other keyspaces.
+      if (is_permanent(error) && !options_.part)
+        error = close_open_standby(options_.from, options_.to, error);
       monitor_.set_error(error.message);
       const bool is_refused = is_permanent(error) && !may_pass(error);
       if (is_refused && !options_.part) return error;

@@ -48,9 +48,13 @@ bool is_root_without_key(const kv::auth::Rules& rules, const kv::auth::Caller& c
   return user != nullptr && user->name == kv::auth::kRootName && caller.service_key == 0;
 }
 
-// Without a role, the store of a new copy would accept writes.
-bool is_served_before_role(const Access& access) {
-  return access.diagnostic || access.early || access.login ||
+// Without a role, the store of a new copy would accept writes, and clients would take it for the
+// primary.  Only its mirror needs a login.
+bool is_served_before_role(const kv::auth::Rules& rules, const kv::auth::Caller& caller,
+                           const Access& access) {
+  const kv::auth::User* user = rules.user(caller.user);
+  return access.diagnostic || access.early ||
+         (access.login && (user == nullptr || rules.is_root(*user))) ||
          verb_named(access.action).server == Verb::Server::kMirror;
 }
 
@@ -161,12 +165,13 @@ Verdict Gate::judge(const kvs_call& call, const Access& access, bool after_barri
     }
     return verdict;
   }
-  if (options_.is_copy && !parts_.machine->role() && !is_served_before_role(access)) {
-    verdict.status = {Code::kUnreachable, "this new keyspace waits for its mirror: try again"};
-    return verdict;
-  }
   if (rules.mode() != kv::auth::Mode::kOff || call.credential.len != 0 || call.principal.len != 0)
     judge_user(rules, call, access, &verdict);
+  if (options_.is_copy && !parts_.machine->role() && verdict.status.ok() &&
+      !is_served_before_role(rules, verdict.caller, access)) {
+    verdict.status = {Code::kUnreachable, "this new keyspace waits for its mirror: try again"};
+    verdict.pending = false;
+  }
   if (after_barrier) verdict.confirmed_ms = parts_.clock->now_ms();
   if (verdict.status.ok()) {
     verdict.status = check_age(rules, verdict, access);

@@ -193,7 +193,7 @@ class ClusterSchedule {
     if (const auto step = kv::fence_step(its, own); action == kFence && step) target.take(*step);
     if (action == kReverse) target.take(kv::reverse_step(its, own));
     if (its.role == MirrorRole::kCopying) return;
-    if (action == kMove || (action == kStart && kv::is_empty_copy(own)))
+    if (action == kMove || (action == kStart && target.is_copy && kv::is_empty_copy(own)))
       target.follow(source, /*force=*/false, own.is_whole);
     if (action == kContinue) copy(source, target);
   }
@@ -262,7 +262,7 @@ class ClusterSchedule {
 
   // Returns null after a refusal.
   Command switch_over(Cluster& from, Cluster& to) {
-    if (!can_switch(from.home->side(), to.home->side())) return nullptr;
+    if (has_failed_over_ || !can_switch(from.home->side(), to.home->side())) return nullptr;
     if (const auto commit = catalog_change(from, to)) commit();
     const kv::Site listed = from.view(), copied = to.view();
     const bool has_moved = copied.home.is_primary();
@@ -313,7 +313,6 @@ class ClusterSchedule {
   }
 
   bool check_switched(const Cluster& from, const Cluster& to, const Pairs& pairs) {
-    if (has_failed_over_) return false;
     result_.coverage.count(Fault::kSwitch);
     require(!from.takes_writes(), "a switch covers every keyspace");
     for (const kv::SiteKeyspace& keyspace : to.view().keyspaces)
@@ -395,7 +394,7 @@ class ClusterSchedule {
       for (Cluster& from : clusters_) {
         for (Cluster& to : clusters_) {
           if (&from == &to) continue;
-          const bool is_due = !has_failed_over_ && !from.home->side().is_primary();
+          const bool is_due = !from.home->side().is_primary();
           for (const Command step = is_due ? switch_over(from, to) : nullptr; step && step();) {
           }
           mirror(from, to, /*is_quick=*/true);

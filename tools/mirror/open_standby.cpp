@@ -1,4 +1,4 @@
-#include "mirror/etcd_open_standby.hpp"
+#include "mirror/open_standby.hpp"
 
 #include <kvstore/sdk/text/json.hpp>
 
@@ -17,8 +17,17 @@ namespace {
 namespace auth = kv::auth;
 using nlohmann::json;
 
-// Returns true if `from` is the source of the standby, and has auth on.
-client::Result<bool> is_secured_source(const SideOptions& from, const kv::MirrorPeer& source) {
+// These return true if `from` is the source of the standby, and has auth on.
+bool is_secured_kvstore(const SideOptions& from, const kv::MirrorPeer& source, const Error& why) {
+  if (why.code == "open_standby") return true;
+  // With a login that works, the feed closes the standby, and brings root's password.
+  const Failure failed = failure_of(Side::open(from));
+  return source.address == from.address() && failed &&
+         (failed->kind == client::ErrorKind::kUnauthenticated ||
+          failed->kind == client::ErrorKind::kPermissionDenied);
+}
+
+client::Result<bool> is_secured_etcd(const SideOptions& from, const kv::MirrorPeer& source) {
   client::ClientOptions options = from.client;
   options.user.clear();  // the login may be what has failed
   options.password.clear();
@@ -105,18 +114,19 @@ client::Result<std::string> turn_auth_on(Side& standby, const EtcdContext& conte
 }  // namespace
 
 Error close_open_standby(const SideOptions& from, const SideOptions& to, Error why) {
-  if (!from.is_etcd) return why;
   client::Result<Side> standby = Side::open(to);
   if (!standby) return etcd::is_transient(standby.error()) ? standby.error() : why;
   const kv::MirrorSide its = standby->status();
   if (its.role != kv::MirrorRole::kStandby || its.auth_on ||
       (its.peer.own_rules && from.etcd->allows_open_standby))
     return why;
-  const client::Result<bool> must_close = is_secured_source(from, its.peer);
+  const client::Result<bool> must_close =
+      from.is_etcd ? is_secured_etcd(from, its.peer) : is_secured_kvstore(from, its.peer, why);
   if (!must_close && etcd::is_transient(must_close.error())) return must_close.error();
   if (!must_close || !*must_close) return why;
 
-  if (why.code == "open_standby") why.message = "etcd has auth on, and this copy has its own users";
+  if (why.code == "open_standby")
+    why.message = "the source has auth on, and this copy has its own users";
   const client::Result<std::string> login = turn_auth_on(*standby, *from.etcd);
   if (!login) {
     Error error = login.error();
@@ -126,7 +136,8 @@ Error close_open_standby(const SideOptions& from, const SideOptions& to, Error w
   }
   why.code = "standby_closed";
   why.message += fmt::format(
-      ". The standby now has auth on too. To continue, pass root's login for etcd, and --to-user "
+      ". The standby now has auth on too. To continue, pass root's login for the source, and "
+      "--to-user "
       "root --to-password-file {}",
       *login);
   if (its.peer.own_rules)

@@ -1,11 +1,11 @@
-// Protects the standby of an etcd that has turned auth on, if the mirror cannot copy its users.
+// Protects the standby of a source that has turned auth on, if the mirror cannot copy its users.
 #pragma once
 
 #include "mirror/side.hpp"
 
 namespace kvstore::mirror {
 
-// Call it with each error that repeating cannot fix.  If `to` is an open standby of the etcd
+// Call it with each error that repeating cannot fix.  If `to` is an open standby of
 // `from`, and that has auth on, turns auth on at `to`.  The error then has the code
 // "standby_closed", and tells how to log in.  Returns a transient error if the caller must try
 // again, and `why` if there is nothing to do.
