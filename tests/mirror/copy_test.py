@@ -9,7 +9,7 @@ import urllib.request
 
 from harness import MIB, OVERHEAD, ROOT, Cluster, basic, equal, fails, free_port, wait_for
 from harness.pki import Pki
-from mirrors import (Mirror, as_root, await_copy, await_equal, client, compact, create, keys, leases, mirror,
+from mirrors import (Mirror, as_root, await_copy, await_equal, client, compact, copy_once, create, keys, leases, mirror,
                      ok, put, refusal, request, status, turn_auth_on, urls, value_of)
 
 FAST_LOGINS = {"auth.hash_cost": 1}

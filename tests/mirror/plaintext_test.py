@@ -5,9 +5,9 @@ Method: mirrors between real clusters, of which some nodes have a key.
 """
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import Cluster, equal
+from harness import Cluster, basic, equal
 from harness.keyspaces import encrypted_node
-from mirrors import Mirror, as_root, await_copy, client, copy_once, keys, mirror, ok, put, status, turn_auth_on
+from mirrors import Mirror, as_root, await_copy, client, copy_once, keys, mirror, ok, put, request, status, turn_auth_on
 
 ALLOW = "--allow-plaintext"
 
@@ -59,9 +59,13 @@ def test_a_copy_of_prefixes_ends_when_its_source_turns_auth_on() -> None:
         ok(source[0], "PUT", "/auth/roles/root", {})
         ok(source[0], "PUT", "/auth/users/root", {"roles": ["root"], "password": "secret"})
         with ThreadPoolExecutor() as pool:
-            running = pool.submit(mirror, "run", source, copy, "--prefix=p", *as_root(source, "from", "secret"), code=5)
+            running = pool.submit(mirror, "run", source, copy, "--prefix=p", f"--keep-dir={copy.dir}/kept",
+                                  *as_root(source, "from", "secret"), code=5)
             await_copy(source, copy)
             turn_auth_on(source)
             put(source, "private")
             assert "--allow-open-standby" in running.result()
+        equal(request(copy[0], "GET", "/kv/public")[0], 401)
+        [password] = copy.dir.glob("kept/*/root.password")
+        copy.use(authorization=basic("root", password.read_text()))
         equal(keys(copy), ["public"])

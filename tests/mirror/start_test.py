@@ -43,7 +43,7 @@ def test_only_a_repeated_refusal_ends_the_mirror():
             with refusing(source[0], [number]) as relay, Mirror(relay.address, standby):
                 await_copy(source, standby)
         with refusing(source[0], range(1000)) as relay:
-            assert "has no user" in mirror("run", relay.address, standby, code=6)
+            assert "has no user" in mirror("run", relay.address, standby, f"--keep-dir={standby.dir}", code=6)
 
 
 def test_the_end_of_a_chain_can_start_first():
