@@ -53,6 +53,9 @@ int run_mirror_run(const Options& options, client::Client&, Io& io) {
   from->etcd->keep = {options.output, *key, options.allows_plaintext};
   from->etcd->allows_open_standby = given.allows_open_standby;
   from->etcd->log = log;
+  if (!options.keyspace.empty())
+    log("--keyspace or KVSTORE_KEYSPACE selects '" + options.keyspace +
+        "', so no other keyspace is copied");
   EventLoop signals;
   const auto must_stop = [&signals] {
     const std::optional<siginfo_t> signal = signals.wait({});

@@ -28,6 +28,15 @@ std::string unused_path(const std::string& folder, const std::string& name, cons
   }
 }
 
+// One keyspace may rejoin alone once its `default` follows, as after a recovery.
+mirror::Failure check_separable(const mirror::Site& former) {
+  if (former.is_cluster()) return std::nullopt;
+  const client::Result<mirror::Site> all = mirror::open_cluster_of(former.home());
+  const bool stays_behind =
+      all && kv::stops_all_keyspaces(all->home().status()) && !all->names().empty();
+  return stays_behind ? mirror::inseparable("rejoin") : mirror::Failure();
+}
+
 // Checks all clusters before it changes one, and stops all writers before it saves any keys.
 // `default` is the first to be fenced, and the last to follow.
 class Rejoin {
@@ -52,13 +61,14 @@ class Rejoin {
   mirror::Failure plan_keyspaces(Former& former);
   mirror::Failure fence_keyspaces();
   mirror::Failure save_unpaired(Former& former, const std::string& name);
+  void warn_of_catalog(mirror::Site& former);
   void print_end();
 
   const Options& options_;
   Io& io_;
   mirror::Site primary_;
   std::list<Former> formers_;
-  std::string imports_;  // one command on each line
+  std::string imports_, restores_;  // one command on each line
   KeyspaceRejoin home_{options_, &primary_.home(), &imports_, io_};
   std::map<std::string, KeyspaceRejoin> keyspaces_;
 };
@@ -81,6 +91,9 @@ mirror::Failure Rejoin::run() {
   // The catalogs can change until then.
   if ((failed = home_.fence()) || (failed = plan_keyspaces()) || (failed = fence_keyspaces()))
     return failed;
+  for (Former& former : formers_) {
+    if (former.is_whole && !former.done) warn_of_catalog(former.site);
+  }
   for (auto& [name, keyspace] : keyspaces_) {
     if ((failed = keyspace.finish())) return mirror::in_keyspace(name, *failed);
   }
@@ -102,6 +115,7 @@ mirror::Failure Rejoin::add(const MirrorSideOptions& given, const std::string& s
       return mirror::refusal(site->home().address() + " is the same cluster as " +
                              other.site.home().address());
   }
+  if (mirror::Failure failed = check_separable(*site)) return failed;
   std::error_code ignored;
   const bool has_folder = std::filesystem::is_directory(options_.output, ignored);
   const std::string output =
@@ -153,8 +167,10 @@ mirror::Failure Rejoin::plan_keyspaces(Former& former) {
       former.unpaired.push_back(name);
       failed = check_savable(side, path);
     } else {
-      failed = keyspaces_.try_emplace(name, options_, &primary_.side(name), &imports_, io_)
-                   .first->second.add(&side, path);
+      failed =
+          keyspaces_
+              .try_emplace(name, options_, &primary_.side(name), &imports_, io_, /*is_part=*/true)
+              .first->second.add(&side, path);
       if (failed && failed->code == "done") continue;
     }
     if (failed) return mirror::in_keyspace(name, *failed);
@@ -192,6 +208,24 @@ mirror::Failure Rejoin::fence_keyspaces() {
   return std::nullopt;
 }
 
+// The mirror will undo these changes, which no file has.
+void Rejoin::warn_of_catalog(mirror::Site& former) {
+  const std::string address = escape(former.home().address());
+  const kv::Site& own = former.view();
+  for (const kv::SiteKeyspace& keyspace : primary_.view().keyspaces) {
+    const kv::SiteKeyspace* partner = own.partner_of(keyspace);
+    if (partner != nullptr && partner->settings != keyspace.settings) {
+      io_.err << fmt::format(
+          "Warning: '{}' has other settings on the primary. On {}, they were {}.\n", keyspace.name,
+          address, escape(partner->settings));
+    } else if (partner == nullptr && own.home.wrote_last_timeline() && keyspace.status &&
+               keyspace.status->promotion == kv::Promotion::kFailover) {
+      io_.err << fmt::format("Warning: '{}' was deleted on {}, but the primary still has it.\n",
+                             keyspace.name, address);
+    }
+  }
+}
+
 mirror::Failure Rejoin::save_unpaired(Former& former, const std::string& name) {
   mirror::Side& side = former.site.side(name);
   const std::string id = side.status().cluster_id;
@@ -206,10 +240,15 @@ mirror::Failure Rejoin::save_unpaired(Former& former, const std::string& name) {
     if (listed != nullptr && listed->cluster_id == id) failed = former.site.remove(name, nullptr);
   } while (failed && failed->code == "mirror_changed");
   if (failed || !has_data) return failed;
+  const bool has_namesake = primary_.view().find(name) != nullptr;
   print_result(
       options_, io_, {{"keyspace", name}, {"snapshot", path}, {"cluster_id", id}},
-      fmt::format("{}: The primary does not have this keyspace. Saved in {}, and deleted\n", name,
-                  escape(path)));
+      fmt::format("{}: The primary has {} keyspace of this name. Saved in {}, and deleted\n", name,
+                  has_namesake ? "another" : "no", escape(path)));
+  restores_ += fmt::format(
+      "  kvstore-client snapshot restore {0} --as-keyspace {1} --data-dir DIR\n"
+      "  kvstore-client keyspace create {1} --restore-on NODE\n",
+      escape(quoted(path)), has_namesake ? name + "-lost" : name);
   return std::nullopt;
 }
 
@@ -223,12 +262,16 @@ void Rejoin::print_end() {
         escape(former.site.home().address()), escape(primary_.home().address()));
   }
   if (!imports_.empty()) {
-    io_.out << "To repeat the lost writes, run these in this order. They also "
-               "replace newer values, so try --dry-run first.\n"
-            << imports_;
+    io_.out
+        << "To repeat the lost writes, run these in this order, with your usual access. They also "
+           "replace newer values, so try --dry-run first.\n"
+        << imports_;
   }
-  if (std::ranges::any_of(formers_, [](const Former& one) { return !one.unpaired.empty(); }))
-    io_.out << "To bring a saved keyspace back, see 'snapshot restore --as-keyspace'.\n";
+  if (!restores_.empty()) {
+    io_.out << "To bring a saved keyspace back, run these on a NODE of the primary, with its data "
+               "directory:\n"
+            << restores_;
+  }
 }
 
 }  // namespace

@@ -1,6 +1,7 @@
 #include "keyspace_rejoin.hpp"
 
 #include <algorithm>
+#include <filesystem>
 
 #include <fmt/format.h>
 
@@ -148,16 +149,24 @@ mirror::Failure KeyspaceRejoin::make_standby(const Former& former) {
   step.force = replaces;
   step.is_whole = former.is_whole;
   if (mirror::Failure failed = former.side->cluster().take(step)) return failed;
-  print(former, *lost);
+  // Most keyspaces of a cluster lose nothing, and `import` refuses an empty file.
+  const bool is_idle = lost->puts == 0 && lost->deletions.empty() && lost->older_keys == 0 &&
+                       lost->has_history && !lost->has_rules;
+  if (std::error_code ignored; is_idle && is_part_) {
+    std::filesystem::remove(former.path, ignored);
+  } else {
+    print(former, *lost);
+  }
   return std::nullopt;
 }
 
 void KeyspaceRejoin::add_import(const char* flags, const std::string& path) {
   const client::ClientOptions& to = primary_.options().client;
-  imports_ += escape(fmt::format(
-                  "  kvstore-client --server {}{} import {}{}", quoted(to.servers.front()),
-                  to.keyspace.empty() ? "" : " --keyspace " + to.keyspace, flags, quoted(path))) +
-              '\n';
+  imports_ +=
+      escape(fmt::format("  kvstore-client --server {} --keyspace {} import {}{}",
+                         quoted(to.servers.front()), to.keyspace.empty() ? "default" : to.keyspace,
+                         flags, quoted(path))) +
+      '\n';
 }
 
 void KeyspaceRejoin::print(const Former& former, const LostWrites& lost) {

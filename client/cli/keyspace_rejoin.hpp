@@ -12,13 +12,16 @@ namespace kvstore::cli {
 // Lifecycle: add() each former side, which changes nothing.  Then fence(), and finish().
 class KeyspaceRejoin {
  public:
-  // Borrows all sides.  It appends the commands that repeat the lost writes to `imports`.
-  KeyspaceRejoin(const Options& options, mirror::Side* primary, std::string* imports, Io& io)
+  // Borrows all sides.  It appends the commands that repeat the lost writes to `imports`.  If
+  // it `is_part` of a whole cluster and has lost nothing, it leaves no file.
+  KeyspaceRejoin(const Options& options, mirror::Side* primary, std::string* imports, Io& io,
+                 bool is_part = false)
       : options_(options),
         io_(io),
         primary_(*primary),
         planned_(primary->status()),
-        imports_(*imports) {}
+        imports_(*imports),
+        is_part_(is_part) {}
 
   // The code of the error is "done" if it already is a standby of the primary.
   mirror::Failure add(mirror::Side* former, const std::string& path, bool is_whole = false);
@@ -50,6 +53,7 @@ class KeyspaceRejoin {
   mirror::Side& primary_;
   const kv::MirrorSide planned_;  // the primary's status at the start
   std::string& imports_;
+  const bool is_part_;
   std::vector<Former> formers_;
 };
 

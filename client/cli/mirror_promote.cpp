@@ -78,6 +78,25 @@ client::Result<kv::Strings> keyspaces_to_promote(mirror::Site& site, const kv::S
                   unread ? " (" + unread->message + ")" : ""));
 }
 
+// A name that is mistyped would promote the keyspace that was to stay.
+mirror::Failure check_selection(mirror::Site& site, const kv::Strings& left_out) {
+  if (site.home().status().is_primary()) return std::nullopt;
+  if (!site.is_cluster()) {
+    const client::Result<mirror::Site> all = mirror::open_cluster_of(site.home());
+    if (all && all->home().status().is_whole && !all->home().status().is_primary() &&
+        !all->names().empty())
+      return mirror::inseparable("take over");
+  }
+  const kv::Strings unready = kv::unready_keyspaces(site.view(), kv::Promotion::kFailover);
+  for (const std::string& name : left_out) {
+    if (site.view().find(name) == nullptr && std::ranges::count(unready, name) == 0)
+      return mirror::refusal(fmt::format(
+          "--without names '{}', which is not one of the other keyspaces: see 'mirror status'",
+          name));
+  }
+  return std::nullopt;
+}
+
 // Only the status tells whether an earlier attempt of the call has succeeded.
 mirror::Failure promote(mirror::Side& side, kv::Promotion promotion) {
   for (const uint64_t epoch = side.status().epoch; !side.status().is_primary();) {
@@ -106,6 +125,8 @@ int run_mirror_promote(const Options& options, client::Client&, Io& io) {
         options, io,
         "the first copy is not complete: --detach makes this cluster a primary with its old data");
   }
+  if (const mirror::Failure failed = check_selection(*site, left_out))
+    return fail(options, io, *failed);
   const client::Result<kv::Strings> names = keyspaces_to_promote(*site, left_out, promotion);
   if (!names) return fail(options, io, names.error());
   if (home.status().is_primary() && names->empty()) {

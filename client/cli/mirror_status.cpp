@@ -110,11 +110,14 @@ std::string keyspaces_table(const kv::Site& site, bool colours) {
 
 // Returns why the cluster could not take over with all keyspaces, or has not.
 mirror::Failure check_complete(const kv::Site& site) {
-  kv::Strings differing, problems;
+  kv::Strings differing, copying, problems;
   for (const kv::SiteKeyspace& keyspace : site.keyspaces) {
     if (site.home.is_whole && keyspace.status && keyspace.status->role != site.home.role)
-      differing.push_back(keyspace.name);
+      (keyspace.status->role == kv::MirrorRole::kCopying ? copying : differing)
+          .push_back(keyspace.name);
   }
+  if (!copying.empty())
+    problems.push_back("it has no complete copy of " + mirror::keyspaces_text(copying) + " yet");
   if (!differing.empty()) {
     problems.push_back(fmt::format("'default' has the role '{}', unlike {}", role_name(site.home),
                                    mirror::keyspaces_text(differing)));
@@ -137,7 +140,10 @@ Json status_document(const kv::MirrorStatus& status) {
 
 std::string mirror_status_text(mirror::Site& site, bool colours) {
   const kv::Site& view = site.view();
-  const std::string& keyspace = site.home().options().client.keyspace;
+  const bool has_only_default = site.is_cluster() && view.home.follows() && !view.home.is_whole &&
+                                !view.home.peer.id.starts_with("etcd-");
+  const std::string keyspace =
+      has_only_default ? "only 'default' is copied" : site.home().options().client.keyspace;
   return (keyspace.empty() ? "" : "Keyspace: " + keyspace + '\n') +
          status_text(view.home, site.is_cluster() ? worst_lag_ms(view) : view.home.current_lag_ms,
                      colours) +

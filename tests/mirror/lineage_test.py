@@ -64,7 +64,7 @@ def test_the_mirrors_of_a_chain_stop_the_old_primary():
         equal(status(a)["peer"]["address"], urls(c))
         refused("exchange --from and --to", "rejoin", a, c, f"--output={a.dir}/lost")
         output = mirror("rejoin", c, a, "--also", urls(b), f"--output={a.dir}/lost")
-        equal([keys_in(Path(name)) for name in re.findall(f"--server '{urls(c)}' import '(.*)'", output)], [["in-b"], ["in-a", "in-b"]])
+        equal([keys_in(Path(name)) for name in re.findall(f"--server '{urls(c)}' --keyspace default import '(.*)'", output)], [["in-b"], ["in-a", "in-b"]])
         refused("this mirror is not needed", "run", a, b)
         for standby in a, b:
             check_copies(c, standby)

@@ -84,12 +84,14 @@ def test_only_the_mirror_changes_the_keyspaces_of_a_standby():
         equal(refusal(west[0], "POST", "/keyspaces", {"name": "own"}), STANDBY)
         equal(refusal(west[0], "PUT", "/keyspaces/orders", {"keys_max": 1}), STANDBY)
         equal(refusal(west[0], "DELETE", "/keyspaces/orders"), STANDBY)
-        ok(west[0], "PUT", "/keyspaces/orders", {"replicas": 1})
         home = status(west)
         step = {"version": home["version"], "catalog_version": home["catalog_version"] - 1, "name": "orders"}
         equal(refusal(west[0], "POST", "/mirror/keyspace", step), (409, "mirror_changed"))
+        step |= {"catalog_version": status(west)["catalog_version"], "name": "none"}
+        equal(refusal(west[0], "POST", "/mirror/keyspace", step), (404, "keyspace_not_found"))
         step = {"version": 0, "catalog_version": status(east)["catalog_version"], "name": "orders"}
         equal(refusal(east[0], "POST", "/mirror/keyspace", step), (409, "mirror_changed"))
+        ok(west[0], "PUT", "/keyspaces/orders", {"replicas": 1})
 
 
 def test_a_new_copy_never_accepts_a_write():
@@ -110,7 +112,7 @@ def test_nothing_succeeds_while_a_keyspace_is_missing():
         create_with_key(east, "orders")
         assert "only the source has the keyspace 'orders'" in mirror("verify", east, west, code=1)
         assert "no complete copy of the keyspace 'orders'" in mirror("switch", east, west, code=5)
-        assert "unlike the keyspace 'orders'" in mirror("status", None, west, code=1)
+        assert "no complete copy of the keyspace 'orders'" in mirror("status", None, west, code=1)
         assert "--without orders" in mirror("promote", None, west, "--yes", code=5)
         equal(set(roles(east).values()), {"primary"})
 
@@ -138,15 +140,19 @@ def test_a_keyspace_without_a_leader_is_left_out_and_promoted_later():
 
 def test_a_disaster():
     with Cluster() as east, Cluster() as west:
-        create_with_key(east, "orders", "jobs", "again")
+        create_with_key(east, "orders", "jobs", "again", "gone")
         copy_all_once(east, west)
-        ok(east[0], "DELETE", "/keyspaces/again")
+        for name in "again", "gone":
+            ok(east[0], "DELETE", "/keyspaces/" + name)
+        ok(east[0], "PUT", "/keyspaces/jobs", {"keys_max": 9})
         create_with_key(east, "late", "again")
         for name in listed(east):
             put(east, name, "lost")
         ok(east[0], "DELETE", "/keyspaces/jobs/kv/k")
         east[0].kill()
 
+        assert "--without names 'jbos'" in mirror("promote", None, west, "--yes", "--without=jbos", code=5)
+        assert "take over together" in mirror("promote", None, west, "--yes", "--keyspace=jobs", code=5)
         mirror("promote", None, west, "--yes")
         equal(set(roles(west).values()), {"primary"})
         create_with_key(west, "new")
@@ -154,6 +160,7 @@ def test_a_disaster():
         with Mirror(east, west):
             wait_for("the fences", lambda: set(roles(east).values()) == {"fenced"})
             equal(refusal(east[0], "POST", "/keyspaces", {"name": "own"}), STANDBY)
+            assert "rejoin together" in mirror("rejoin", west, east, f"--output={east.dir}", "--keyspace=jobs", code=5)
             output = mirror("rejoin", west, east, f"--output={east.dir}/lost")
             await_whole_copy(west, east)
             mirror("verify", west, east)
@@ -161,7 +168,9 @@ def test_a_disaster():
         for file in east.dir / "lost", folder / "orders.ndjson", folder / "jobs.ndjson":
             equal(saved_keys(file), ["lost"])
         equal(saved_keys(folder / "jobs.ndjson.deleted"), ["k"])
-        assert f"--keyspace orders import '{folder}/orders.ndjson'" in output, output
+        for part in (f"--keyspace orders import '{folder}/orders.ndjson'", "'gone' was deleted", '"keys_max":9',
+                     "create late --restore-on", "create again-lost --restore-on"):
+            assert part in output, (part, output)
         for name in "late", "again":
             client(west[0], "snapshot", "restore", folder / f"{name}.snapshot", "--data-dir", west[0].data_dir,
                    "--as-keyspace", "saved-" + name)
@@ -233,6 +242,7 @@ def test_a_target_with_its_own_keyspaces_is_refused():
         create_with_key(west, "own")
         assert "the keyspace 'own'" in mirror("run", east, west, "--force", code=5)
         copy_once(east, west, "--keyspace=default")
+        assert "only 'default' is copied" in mirror("status", None, west)
         with Mirror(east, west) as running:
             running.await_log("only 'default' is copied")
             wait_for("the health check", lambda: "lacks the keyspaces orders" in standby_check(west))

@@ -146,6 +146,19 @@ Failure Site::change(nlohmann::json request, const kv::Site* source) {
   return std::nullopt;
 }
 
+client::Result<Site> open_cluster_of(const Side& side) {
+  SideOptions options = options_of_default(side);
+  options.client.keyspace.clear();
+  return Site::open(std::move(options));
+}
+
+Error inseparable(const char* verb) {
+  return refusal(
+      fmt::format("the standby is a copy of the whole cluster, whose keyspaces {} together: omit "
+                  "--keyspace and KVSTORE_KEYSPACE",
+                  verb));
+}
+
 client::Result<Sites> open_sites(const SideOptions& from, const SideOptions& to,
                                  const client::CancelToken& cancel) {
   client::Result<Site> source = Site::open(from, cancel);

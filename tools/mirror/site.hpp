@@ -23,6 +23,7 @@ class Site {
   // Returns false if the options or the port select one keyspace, or etcd.
   bool is_cluster() const { return is_cluster_; }
   Side& home() { return home_; }
+  const Side& home() const { return home_; }
   // Has the status of each keyspace that read() has reached.
   const kv::Site& view();
   kv::Strings names() const;
@@ -54,6 +55,11 @@ class Site {
   uint64_t changed_version_ = 0;  // of the catalog, after the changes since refresh()
   std::map<std::string, Side> sides_;
 };
+
+// Opens the cluster of a side that selects one keyspace.
+client::Result<Site> open_cluster_of(const Side& side);
+// Returns the error for a command on one keyspace of a whole pair, such as for the verb "switch".
+Error inseparable(const char* verb);
 
 struct Sites {
   Site from, to;

@@ -66,15 +66,17 @@ void warn_of_auth(const Side& from, const Side& to, const Log& log) {
 
 // A keyspace must not leave the other keyspaces of a whole standby behind.
 Failure check_separable(Side& from, Side& to) {
-  client::Result<Side> home = Side::open(options_of_default(to));
-  if (!home || !home->status().is_whole || !home->status().follows()) return std::nullopt;
-  SideOptions options = options_of_default(from);
-  options.client.keyspace.clear();
-  client::Result<Site> source = Site::open(options);
-  if (!source || !home->follows(source->home()) || source->names().empty()) return std::nullopt;
-  return refusal(
-      "the standby is a copy of the whole cluster, whose keyspaces switch together: omit "
-      "--keyspace and KVSTORE_KEYSPACE");
+  const client::Result<Site> target = open_cluster_of(to);
+  if (!target || !target->home().status().is_whole) return std::nullopt;
+  const client::Result<Site> source = open_cluster_of(from);
+  if (!source || !target->home().follows(source->home()) || source->names().empty())
+    return std::nullopt;
+  return inseparable("switch");
+}
+
+bool is_outdated(Site& site) {
+  const uint64_t version = site.view().catalog_version;
+  return !site.refresh() && site.view().catalog_version != version;
 }
 
 class Switch {
@@ -125,11 +127,9 @@ Failure Switch::run() {
       std::this_thread::sleep_for(kFirstCopyPause);
       continue;
     }
-    // A keyspace may have been deleted meanwhile, on whichever side is the primary.
-    Site& primary = has_moved() ? sites_.to : sites_.from;
-    const uint64_t version = primary.view().catalog_version;
-    if (pairs_.empty() || Clock::now() >= deadline_ || primary.refresh() ||
-        primary.view().catalog_version == version)
+    // A client or the mirror may have deleted a keyspace meanwhile.
+    if (pairs_.empty() || Clock::now() >= deadline_ ||
+        !(is_outdated(sites_.to) || is_outdated(sites_.from)))
       return failed;
   }
 }
