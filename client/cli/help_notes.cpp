@@ -350,7 +350,8 @@ the standby read their keys again.  An unfinished base keeps its space for ten m
 Without --force, the mirror refuses a target with writes that the source lacks, and a source that
 was restored or created again.  --force needs a source whose revision is above the target's;
 remove it afterwards.  Even then, the mirror refuses a target that has a running mirror, one that
-has taken over as the primary, and one from which the source itself is copied.
+has taken over as the primary, and one from which the source itself is copied.  It cannot notice
+a source that was started from old disks, if that source has already compacted the difference.
 
 If the source turns auth on and the mirror cannot copy its users, the mirror turns auth on at the
 standby, and exits.  Unless root has a password there, it stores a new one in --keep-dir.

@@ -280,6 +280,9 @@ void KeyspaceVerbs::start_recovery(ControlPtr control, const RecoveryRequest& re
     Keyspace& keyspace = **placement->find(request.name);
     if (Status s = restores ? inherit_access(ctx_, &keyspace) : Status(); !s.ok()) return s;
     keyspace.rules_revision = cluster_rules_revision(ctx_);
+    // A mirror must not take the new cluster id for another keyspace.
+    if (keyspace.origin.empty() && ctx_.applied().feature_level >= kv::kWholeStandbyLevel)
+      keyspace.origin = cluster_id_text(keyspace.cluster);
     const size_t replicas_before = keyspace.wanted_among(0);
     placement->set_findings(found.findings(*catalog_, ctx_.membership()));
     Status status = placement->recover(request.name, ctx_.identity().cluster, survivors->replicas,

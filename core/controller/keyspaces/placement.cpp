@@ -154,7 +154,6 @@ Status Placement::recover(const std::string& name, const wire::ClusterId& cluste
   }
   want(&keyspace, std::max(keyspace.wanted, keyspace.staying()), keyspace.grows);
   keyspace.is_restored = true;
-  if (remembers_ && keyspace.origin.empty()) keyspace.origin = cluster_id_text(keyspace.cluster);
   found_group(&keyspace, cluster, source);
   return Status();
 }

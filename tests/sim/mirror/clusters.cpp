@@ -204,7 +204,11 @@ class ClusterSchedule {
     if (!kv::copies_catalog(listed.home, copied.home)) return nullptr;
     const kv::CatalogPlan plan = kv::plan_catalog(listed, copied, /*force=*/false);
     Cluster::Catalog next = standby.catalog;
-    for (const std::string& name : plan.deleted) next.keyspaces.erase(name);
+    for (const std::string& name : plan.deleted) {
+      require(deleted_.contains(copied.find(name)->origin) || standby[name].keys().empty(),
+              "a mirror deletes only the keyspaces that a client has deleted", name);
+      next.keyspaces.erase(name);
+    }
     for (const kv::SiteKeyspace* original : plan.put) {
       Cluster::Keyspace& keyspace = next.keyspaces[original->name];
       keyspace = {original->origin, keyspace.store ? keyspace.store : new_store(true)};
