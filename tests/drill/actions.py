@@ -6,6 +6,7 @@ import json
 import random
 import time
 
+import handovers
 import sites
 from ledger import UNSTATED
 from promises import check_restore, claims
@@ -150,8 +151,8 @@ def switch(cluster):
     if not cluster.standbys:
         return False
     repair(cluster)
-    ledger, standby = cluster.ledgers["default"], cluster.standbys[:1]
+    ledgers, standby = cluster.ledgers.values(), cluster.standbys[:1]
     for source, target in (cluster.nodes, standby), (standby, cluster.nodes):
-        sites.hand_over(cluster, source, target)
-        sites.await_copies(cluster, target, ledger, ledger.count)
+        handovers.switch(cluster, source, target, sites.counts(ledgers))
+        sites.await_copies(cluster, target, sites.counts(ledgers))
     return True

@@ -93,8 +93,7 @@ def _client_flags(cluster, name):
         servers = addresses(cluster.nodes)
         if cluster.features.balancer:
             servers = [stack.enter_context(balancer(cluster.dir, servers)).removeprefix("http://")]
-        if name == "default":
-            servers += addresses(cluster.standbys)
+        servers += addresses(cluster.standbys)
         yield ["--server", ",".join(servers), "--protocol=grpc" if uses_grpc else f"--keyspace={name}"]
 
 

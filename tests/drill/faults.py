@@ -2,6 +2,7 @@
 
 Those that destroy data first repair the cluster.  The drill then knows which copies remain.
 """
+import contextlib
 import itertools
 import os
 import random
@@ -9,13 +10,14 @@ import shutil
 import subprocess
 import time
 
+import handovers
 import sites
-from actions import load
+from actions import load, recreate
 from applications import LOCK_TTL_SECONDS
-from deployment import urls
 from harness import MIB
 from harness.api import request
 from harness.disks import flip_a_bit
+from ledger import UNSTATED
 from promises import check_history, check_reads
 from recovery import BULK_PREFIX, FILLER, are_ok, await_writes, check_restored, free_disks, recover, repair, revive
 from workload import fetch
@@ -186,29 +188,46 @@ def lose_cluster(cluster, seed):
     recover(cluster, "cluster", "recover", "--lost", ",".join(node.name for node in victims))
     check_restored(cluster, "default", ledger, ledger.surviving_count)
     if cluster.standbys:
-        sites.rejoin(cluster, cluster.nodes, ledger, ledger.surviving_count)
+        sites.stop_mirrors(cluster)  # a mirror exits if its source was restored
+        repair(cluster, needs_rejoin=True)  # a rejoin needs all keyspaces
     return True
+
+
+def _outrun_standbys(cluster, heir, name):
+    """While no mirror works, `name` becomes a new keyspace, and all keyspaces get a write."""
+    if ledger := cluster.ledgers.get(name):
+        ledger.wanted.add(UNSTATED)  # it returns from the heir, and a mirror copies no placement
+    recreate(cluster, name, UNSTATED)
+    await_writes(cluster, 5, cluster.ledgers.values())
+    sites.verify(cluster, cluster.nodes, heir)
 
 
 def lose_site(cluster, seed):
     """All nodes stop, and a standby is promoted.  They return, rejoin it, and take over again."""
-    ledger = cluster.ledgers["default"]
-    if not cluster.standbys or (cluster.features.small_disks and ledger.bulk_bytes):
+    if not cluster.standbys or (cluster.features.small_disks and any(one.bulk_bytes for one in cluster.ledgers.values())):
         return False  # a base needs four times its size
     repair(cluster)
-    heir = random.Random(seed).choice(cluster.standbys)
-    count = len(ledger.own(fetch(heir, "default")[1]))
-    del cluster.ledgers["default"]
-    for node in cluster.nodes:
-        cluster.kill(node)
-    cluster.insist("mirror", "promote", "--to", urls([heir]), "--yes", promise=8)
-    revive(cluster)
-    cluster.members()  # without a leader, the cluster would only seem to be fenced
-    sites.await_only_primary(cluster, [heir])
-    sites.rejoin(cluster, [heir], ledger, count)
-    sites.hand_over(cluster, [heir], cluster.nodes)
+    choices = random.Random(seed)
+    heir, is_cut_off = [choices.choice(cluster.standbys)], choices.random() < 0.7
+    copied = {ledger: len(ledger.own(sites.state(cluster, heir, name))) for name, ledger in cluster.ledgers.items()}
+    with sites.frozen_mirrors(cluster) if is_cut_off else contextlib.nullcontext():
+        if is_cut_off:
+            _outrun_standbys(cluster, heir, choices.choice(["late", *sorted(cluster.ledgers.keys() - {"default"})[:1]]))
+        ledgers, cluster.ledgers = list(cluster.ledgers.values()), {}
+        for node in cluster.nodes:
+            cluster.kill(node)
+        handovers.promote(cluster, heir, copied)
+        revive(cluster)
+        if is_cut_off:
+            await_writes(cluster, 5, ledgers)  # no mirror has reached the old primary yet
+    sites.await_only_primary(cluster, heir, promise=13)
+    handovers.check_saved(cluster, heir, ledgers, handovers.rejoin(cluster, heir))
+    sites.await_copies(cluster, heir, copied)
+    handovers.switch(cluster, heir, cluster.nodes, copied)
     sites.mirror_from(cluster, cluster.nodes)
-    check_restored(cluster, "default", ledger, count)
+    for ledger, count in copied.items():
+        check_restored(cluster, ledger.name, ledger, count, ledger.wanted)
+    sites.check_sites(cluster)
     return True
 
 

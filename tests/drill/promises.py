@@ -6,7 +6,7 @@ from credentials import check_revoked, issue_missing
 from deployment import stretched
 from harness import MIB, TIMEOUT
 from listings import check_client_list, check_cursor
-from sites import check_sites
+from sites import check_mirrors, check_sites
 from workload import fetch, is_readable, read
 
 MODEST_BYTES = 64 * MIB  # neither fills a small disk, nor reaches history.bytes_max
@@ -23,6 +23,9 @@ PROMISES = {
     9: "Deleting keys frees a full disk. No keyspace costs another its history or its service.",
     10: "A list shows all keys of one revision, however many pages it has.",
     11: "A healthy cluster gives each keyspace its replicas, spread over the zones and off the learners.",
+    12: "During a switch, killed at any step, at most one site takes writes. No acknowledged write is lost.",
+    13: "After a failover, a mirror fences every keyspace of the old primary, and a rejoin saves its lost writes.",
+    14: "If a command of the mirror exits with 0, it has covered every keyspace.",
 }
 
 
@@ -110,5 +113,5 @@ def check_restore(cluster, name, claimed, output, *restore):
                                   f"the {restore[0]} had printed:\n{output[-600:]}")
 
 
-AFTER_EACH_STEP = [check_processes, check_status, check_revoked, check_cursor]
+AFTER_EACH_STEP = [check_processes, check_mirrors, check_status, check_revoked, check_cursor]
 AFTER_EACH_REPAIR = [check_reads, check_history, check_sites, issue_missing, check_client_list]

@@ -4,6 +4,7 @@ import re
 import subprocess
 
 from deployment import SMALL_DISK_MIB, stretched
+from handovers import rejoin
 from promises import AFTER_EACH_REPAIR, MODEST_BYTES, must_keep_history, restored_items
 from replicas import is_settled, shortcoming
 from workload import adopt, fetch, is_writable
@@ -152,7 +153,7 @@ def await_writes(cluster, promise, ledgers):
                        lambda ledger=ledger: is_writable(cluster, ledger))
 
 
-def repair(cluster):
+def repair(cluster, needs_rejoin=False):
     """Afterwards, all members run, no replica moves, and each keyspace has a ledger."""
     revive(cluster)
     free_disks(cluster)
@@ -169,5 +170,7 @@ def repair(cluster):
     cluster.expect(5, "all keyspaces to be ok", lambda: settle_keyspaces(cluster))
     await_replicas(cluster)
     await_writes(cluster, 5, cluster.ledgers.values())
+    if cluster.standbys and (needs_rejoin or recoverable):
+        rejoin(cluster, cluster.nodes)
     for check in AFTER_EACH_REPAIR:
         check(cluster)
