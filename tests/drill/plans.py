@@ -79,6 +79,7 @@ STEPS = {
     "revive": Kind(recovery.revive, weight=2),
     "repair": Kind(recovery.repair),
 }
+STANDBY_STEPS = ["switch", "lose-site", "create", "delete", "recreate"]
 
 
 def keyspace_names(count):
@@ -123,11 +124,17 @@ def parse(text):
     return Plan(SimpleNamespace(**features), steps)
 
 
-def draw(seed, count):
-    """Switches each feature and each kind of step on with a probability of one half."""
+def draw(seed, count, standbys=False):
+    """Switches each feature and each kind of step on with a probability of one half.
+
+    With `standbys`, the plan has standbys and keyspaces, and half of its steps are STANDBY_STEPS.
+    """
     choices = random.Random(seed)
     features = SimpleNamespace(**{name: choices.choice([off, choices.choice(on)])
                                   for name, (off, on) in FEATURES.items()})
+    if standbys:
+        features.standbys = features.standbys or choices.choice(FEATURES["standbys"][1])
+        features.keyspaces = features.keyspaces or 1
     features.hosts = min(features.hosts, NODES_MAX - features.voters)
     features.learners = min(features.learners, NODES_MAX - features.voters - features.hosts)
     names = [name for name, kind in STEPS.items() if choices.random() < 0.5
@@ -137,6 +144,8 @@ def draw(seed, count):
     focus = {"named": ["ks1"], "keyspace": ["ks1"], "node": ["@ks1"]} if features.keyspaces else {}
     for _ in range(count):
         [name] = choices.choices(names, [STEPS[name].weight for name in names])
+        if standbys:
+            name = choices.choice([name, choices.choice(STANDBY_STEPS)])
         values = _arguments(features, size)
         steps.append([name, *(str(choices.choice(choices.choice([values, values | focus])[parameter]))
                               for parameter in STEPS[name].parameters.split())])
