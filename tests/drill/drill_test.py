@@ -9,6 +9,7 @@ from unittest import mock
 import actions
 import applications
 import credentials
+import handovers
 import listings
 import promises
 import sites
@@ -18,7 +19,7 @@ from harness import equal, wait_for
 from ledger import Ledger
 from plans import draw, parse, shrink
 from recovery import await_replicas, repair
-from workload import in_threads, read
+from workload import in_threads, is_writable, read
 
 
 def check_plan(text):
@@ -45,7 +46,15 @@ def test_seed_with_rotting_files():
 
 
 def test_seed_with_a_standby_and_applications():
-    check_plan("voters=1 keyspaces=0 security=auth locks=1 watches=1 standbys=one; revoke default; switch")
+    check_plan("voters=1 keyspaces=1 security=auth locks=1 watches=1 standbys=one; revoke default; switch")
+
+
+def test_seed_with_a_lost_site():
+    check_plan("voters=1 keyspaces=1 encryption=1 standbys=one; lose-site 1; delete ks1")
+
+
+def test_seed_with_a_standby_of_a_recovered_keyspace():
+    check_plan("voters=3 keyspaces=1 standbys=one; lose-majority ks1")
 
 
 def test_seed_with_a_growing_cluster():
@@ -54,7 +63,8 @@ def test_seed_with_a_growing_cluster():
 
 def test_plans_replay_and_shrink():
     for seed in range(100):
-        equal(parse(str(draw(seed, 12))), draw(seed, 12))
+        for plan in draw(seed, 12), draw(seed, 12, standbys=True):
+            equal(parse(str(plan)), plan)
     plan = parse("voters=3; repair; kill node1; rebalance; revive; drain node2; repair")
     shortest = shrink(plan, lambda shorter: "kill" in str(shorter) and "drain" in str(shorter))
     equal(str(shortest), "voters=3; kill node1; drain node2")
@@ -70,6 +80,10 @@ def breaking(promise, features=""):
             yield cluster, cluster.ledgers["default"]
     equal(list(cluster.broken), [promise])
     shutil.rmtree(cluster.dir)
+
+
+def impatient():
+    return mock.patch("deployment.RECOVERY_SECONDS", 1)
 
 
 def test_finds_a_lost_write():
@@ -115,7 +129,7 @@ def test_finds_a_hanging_command():
 
 
 def test_finds_a_failed_repair():
-    with breaking(5) as (cluster, _), mock.patch("deployment.RECOVERY_SECONDS", 1):
+    with breaking(5) as (cluster, _), impatient():
         cluster.ledgers["absent"] = Ledger("absent")
         repair(cluster)
 
@@ -136,9 +150,10 @@ def test_finds_a_working_revoked_key():
 
 def test_finds_two_primaries():
     with breaking(8, "standbys=one") as (cluster, _), sites.standbys(cluster):
+        sites.stop_mirrors(cluster)
         cluster.insist("mirror", "promote", "--detach", "--yes", "--to", urls(cluster.standbys))
         equal(cluster.broken, {})
-        with mock.patch("deployment.RECOVERY_SECONDS", 1):
+        with impatient():
             sites.await_only_primary(cluster, cluster.nodes)
 
 
@@ -166,7 +181,7 @@ def test_finds_a_missing_replica():
     with breaking(11, "hosts=1") as (cluster, _):
         assert actions.create(cluster, "events", 2)
         cluster.insist("keyspace", "update", "events", "--replicas=1", "--wait")
-        with mock.patch("deployment.RECOVERY_SECONDS", 1):
+        with impatient():
             await_replicas(cluster)
 
 
@@ -175,5 +190,97 @@ def test_finds_a_crowded_zone():
         assert actions.create(cluster, "events", 2)
         spare, = (node for node in cluster.roles if node.name not in cluster.hosts("events"))
         spare.settings["zone"] = "unannounced"
-        with mock.patch("deployment.RECOVERY_SECONDS", 1):
+        with impatient():
             await_replicas(cluster)
+
+
+@contextlib.contextmanager
+def breaking_sites(promise):
+    """Yields a cluster with a standby, and the ledger of its second keyspace."""
+    with breaking(promise, "keyspaces=1 standbys=one") as (cluster, _), sites.standbys(cluster):
+        equal(cluster.broken, {})
+        yield cluster, cluster.ledgers["ks1"]
+
+
+def with_flag(cluster, flag):
+    """Adds the flag to each of the drill's commands of the mirror."""
+    command = cluster.command
+    return mock.patch.object(cluster, "command", lambda *words: command(*words, *[flag] * (words[0] == "mirror")))
+
+
+def test_finds_an_exited_mirror():
+    with breaking_sites(5) as (cluster, _):
+        cluster.mirrors[0].process.terminate()
+        cluster.mirrors[0].process.wait()
+        sites.check_sites(cluster)
+
+
+def test_finds_a_keyspace_that_is_not_copied():
+    with breaking_sites(8) as (cluster, _):
+        sites.stop_mirrors(cluster)
+        with cluster.background(*sites.mirror_command("run", cluster.nodes, cluster.standbys),
+                                "--keyspace=default"), impatient():
+            sites.check_sites(cluster)
+
+
+def test_finds_a_keyspace_that_should_be_gone():
+    with breaking_sites(8) as (cluster, _), impatient():
+        del cluster.ledgers["ks1"]
+        sites.check_sites(cluster)
+
+
+def test_finds_a_lost_write_on_a_standby():
+    with breaking_sites(1) as (cluster, ledger):
+        cluster.insist("--keyspace=ks1", "delete", ledger.key(0))
+        sites.check_sites(cluster)
+
+
+def test_finds_two_writers_in_a_switch():
+    with breaking_sites(12) as (cluster, _):
+        sites.stop_mirrors(cluster)
+        cluster.insist("mirror", "promote", "--detach", "--yes", "--to", urls(cluster.standbys))
+        handovers.check_one_writer(cluster, cluster.nodes, cluster.standbys, [Ledger("ks1")])
+
+
+def test_finds_a_write_that_a_switch_has_lost():
+    with breaking_sites(12) as (cluster, ledger):
+        cluster.insist("--keyspace=ks1", "delete", ledger.key(0))
+        handovers.switch(cluster, cluster.nodes, cluster.standbys, sites.counts([ledger]))
+
+
+def test_finds_an_unfenced_keyspace():
+    with breaking_sites(13) as (cluster, ledger):
+        sites.stop_mirrors(cluster)
+        handovers.promote(cluster, cluster.standbys, {ledger: 0})
+        with cluster.background(*sites.mirror_command("run", cluster.nodes, cluster.standbys), "--keyspace=default"):
+            wait_for("the fence", lambda: not is_writable(cluster, cluster.ledgers["default"]))
+        with impatient():
+            sites.await_only_primary(cluster, cluster.standbys, promise=13)
+
+
+def test_finds_an_unsaved_write():
+    with breaking_sites(13) as (cluster, ledger):
+        sites.stop_mirrors(cluster)
+        wait_for("a write", lambda: is_writable(cluster, ledger))
+        handovers.promote(cluster, cluster.standbys, {ledger: 0})
+        saved = handovers.rejoin(cluster, cluster.standbys)
+        handovers.check_saved(cluster, cluster.standbys, [ledger], saved)
+        equal(cluster.broken, {})
+        del saved[ledger.key(ledger.count - 1)]
+        handovers.check_saved(cluster, cluster.standbys, [ledger], saved)
+
+
+@mock.patch("handovers.KILLS_MAX", 0)
+def test_finds_a_switch_that_did_nothing():
+    with breaking_sites(14) as (cluster, ledger), with_flag(cluster, "--help"), impatient():
+        handovers.switch(cluster, cluster.nodes, cluster.standbys, {ledger: 0})
+
+
+def test_finds_a_keyspace_that_was_not_promoted():
+    with breaking_sites(14) as (cluster, ledger), with_flag(cluster, "--without=ks1"), impatient():
+        handovers.promote(cluster, cluster.standbys, {ledger: 0})
+
+
+def test_finds_a_keyspace_that_was_not_verified():
+    with breaking_sites(14) as (cluster, _), with_flag(cluster, "--keyspace=default"):
+        wait_for("the comparison", lambda: sites.verify(cluster, cluster.nodes, cluster.standbys))
