@@ -13,7 +13,7 @@ from workload import in_threads
 
 KILLS_MAX = 2  # of one switch
 SLICE_SECONDS_MAX = 0.002  # about one step of a switch
-PROBE_PAUSE_SECONDS = 0.02
+PROBE_PAUSE_SECONDS = 0.1
 
 
 def _role(site, name):
