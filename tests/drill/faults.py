@@ -204,7 +204,8 @@ def _outrun_standbys(cluster, heir, name):
 
 def lose_site(cluster, seed):
     """All nodes stop, and a standby is promoted.  They return, rejoin it, and take over again."""
-    if not cluster.standbys or (cluster.features.small_disks and any(one.bulk_bytes for one in cluster.ledgers.values())):
+    has_bulk = any(ledger.bulk_bytes for ledger in cluster.ledgers.values())
+    if not cluster.standbys or (cluster.features.small_disks and has_bulk):
         return False  # a base needs four times its size
     repair(cluster)
     choices = random.Random(seed)
