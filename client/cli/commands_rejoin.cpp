@@ -3,6 +3,7 @@
 #include <filesystem>
 #include <list>
 #include <map>
+#include <set>
 
 #include <kvstore/sdk/text/host_port.hpp>
 
@@ -68,7 +69,8 @@ class Rejoin {
   Io& io_;
   mirror::Site primary_;
   std::list<Former> formers_;
-  std::string imports_, restores_;  // one command on each line
+  std::set<std::string> earlier_files_;  // of the keyspaces that an interrupted run has finished
+  std::string imports_, restores_;       // one command on each line
   KeyspaceRejoin home_{options_, &primary_.home(), &imports_, io_};
   std::map<std::string, KeyspaceRejoin> keyspaces_;
 };
@@ -155,7 +157,12 @@ mirror::Failure Rejoin::plan_keyspaces() {
 
 mirror::Failure Rejoin::plan_keyspaces(Former& former) {
   mirror::Failure failed = former.site.refresh();
-  if (failed || (failed = former.site.read(former.site.names()))) return failed;
+  if (failed) return failed;
+  if ((failed = former.site.read(former.site.names()))) {
+    failed->message +=
+        ". If one has lost its quorum, run 'keyspace recover' or 'keyspace delete' there";
+    return failed;
+  }
   former.unpaired.clear();
   const kv::Site& listed = primary_.view();
   for (const kv::SiteKeyspace& keyspace : former.site.view().keyspaces) {
@@ -171,7 +178,11 @@ mirror::Failure Rejoin::plan_keyspaces(Former& former) {
           keyspaces_
               .try_emplace(name, options_, &primary_.side(name), &imports_, io_, /*is_part=*/true)
               .first->second.add(&side, path);
-      if (failed && failed->code == "done") continue;
+      if (failed && failed->code == "done") {
+        const std::string earlier = former.folder + "/" + name + ".ndjson";
+        if (!former.done && earlier != path) earlier_files_.insert(earlier);
+        continue;
+      }
     }
     if (failed) return mirror::in_keyspace(name, *failed);
     former.has_work = true;
@@ -237,7 +248,7 @@ mirror::Failure Rejoin::save_unpaired(Former& former, const std::string& name) {
   do {
     if ((failed = former.site.refresh())) return failed;
     const kv::SiteKeyspace* listed = former.site.view().find(name);
-    if (listed != nullptr && listed->cluster_id == id) failed = former.site.remove(name, nullptr);
+    if (listed != nullptr && listed->cluster_id == id) failed = former.site.remove(name);
   } while (failed && failed->code == "mirror_changed");
   if (failed || !has_data) return failed;
   const bool has_namesake = primary_.view().find(name) != nullptr;
@@ -253,6 +264,8 @@ mirror::Failure Rejoin::save_unpaired(Former& former, const std::string& name) {
 }
 
 void Rejoin::print_end() {
+  for (const std::string& path : earlier_files_)
+    io_.err << "An earlier run has saved lost writes in " << escape(path) << ": import them too.\n";
   if (options_.format == Format::kJson) return;
   for (Former& former : formers_) {
     if (!former.has_work) continue;

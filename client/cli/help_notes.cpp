@@ -342,6 +342,8 @@ It covers all keyspaces, unless one is selected, or --prefix or --from-etcd is g
 must have no keyspaces of its own.  It adopts those that a mirror of one keyspace has copied, and
 takes over when that mirror stops.  The login of each side must work in all its keyspaces.
 With more than 12 keyspaces, the first write after a long idle time can take up to 1 s to arrive.
+A keyspace that the source lacks but has not deleted stays until a rejoin, also with --force.
+'--keyspace default --force' turns a mirror of all keyspaces into one of only 'default'.
 
 --prefix may be given 64 times.  It copies no namespaces or earlier history, but the mirror
 still downloads the whole base.  To change the prefixes, pass --force once, and let the clients of
@@ -388,6 +390,7 @@ replaces keys that have changed since the promotion, so try --dry-run first.
 
 The files of the other keyspaces are in FILE.keyspaces.  If --output is a directory, all files are
 there.  A keyspace that the primary lacks is saved as NAME.snapshot, and then deleted.
+If a keyspace of the old primary has lost its quorum, recover or delete it once that is fenced.
 
 The revision at which two histories parted can be unknown: after 60 switches, below feature level
 15, between two copies of etcd, or after a start from old disks.  A mirror may then exit instead of

@@ -7,6 +7,7 @@ import urllib.request
 from pathlib import Path
 
 from harness import Cluster, basic, equal, free_port, wait_for
+from harness.keyspaces import secure_alone
 from mirrors import (Mirror, as_root, await_copy, await_whole_copy, client, copy_once, create, keys, listed, mirror, ok,
                      refusal, request, rolled_back, status, turn_auth_on)
 from switch_test import crash_a_switch
@@ -197,6 +198,9 @@ def test_a_keyspace_that_the_source_never_deleted_stays():
         with rolled_back(east[0]):
             create_with_key(east, "orders")
             copy_all_once(east, west)
+        # The catalog passes its old version, and 'jobs' gets the cluster id that 'orders' had.
+        create(east[0], "jobs")
+        ok(east[0], "DELETE", "/keyspaces/jobs")
         with Mirror(east, west) as running:
             running.await_log("'mirror rejoin' saves and deletes")
             equal(keys(west, "orders"), ["k"])
@@ -210,9 +214,71 @@ def test_the_second_standby_keeps_what_the_promoted_one_lacks():
         create_with_key(east, "orders")
         copy_all_once(east, north)
         mirror("promote", None, west, "--yes")
+        create_with_key(west, "orders")
+        put(west, "orders", "ahead")
         with Mirror(west, north) as running:
             running.await_log("'mirror rejoin' saves and deletes")
+            assert "another mirror" in mirror("run", west, north, "--force", code=5)
             equal(keys(north, "orders"), ["k"])
+
+
+def test_force_replaces_only_the_keyspaces_that_the_source_is_ahead_of():
+    with Cluster() as east, Cluster() as west, Cluster() as other:
+        create_with_key(east, "absent", "behind", "ahead")
+        copy_all_once(east, west)
+        create(other[0], "behind")
+        create_with_key(other, "ahead")
+        put(other, "ahead", "new")
+        with Mirror(other, west, "--force") as running:
+            running.await_log("deleted the copy of the keyspace 'ahead'")
+            running.await_log("'absent' and 'behind', which are not copied")
+            running.await_log("keyspace 'ahead': copying changes")
+        equal([keys(west, name) for name in ("absent", "behind", "ahead")], [["k"], ["k"], ["k", "new"]])
+
+
+def test_a_deletion_passes_down_a_chain():
+    with Cluster() as east, Cluster() as west, Cluster() as north:
+        create_with_key(east, "orders")
+        with Mirror(east, west):
+            await_whole_copy(east, west)
+            with Mirror(west, north):
+                await_whole_copy(east, north)
+                ok(east[0], "DELETE", "/keyspaces/orders")
+                wait_for("the deletion", lambda: list(listed(north)) == ["default"])
+
+
+def test_an_old_primary_with_keyspaces_without_a_quorum_rejoins():
+    with Cluster(3) as east, Cluster() as west:
+        for name in "orders", "jobs":
+            create(east[0], name, nodes=[east[1].name, east[2].name])
+            ok(east[1], "PUT", f"/keyspaces/{name}/kv/k", "v")
+        with Mirror(east, west):
+            wait_for("the copies", lambda: len(listed(west)) == 3 and
+                     all(status(west, name)["head"]["revision"] == 2 for name in ("orders", "jobs")))
+        ok(east[1], "PUT", "/keyspaces/orders/kv/lost", "v")
+        east[2].kill()
+        mirror("promote", None, west, "--yes")
+        with Mirror(east, west):
+            wait_for("the fence", lambda: status(east)["role"] == "fenced")
+            client(east[0], "member", "remove", east[2].name, "--force")
+            assert "'keyspace recover'" in mirror("rejoin", west, east, f"--output={east.dir}", "--timeout=1s", code=3)
+            client(east[0], "keyspace", "delete", "jobs", "--force")
+            client(east[0], "keyspace", "recover", "orders", "--force")
+            wait_for("the fence of the new group", lambda: status(east, "orders")["role"] == "fenced")
+            put(west, "orders", "new")
+            mirror("rejoin", west, east, f"--output={east.dir}")
+            wait_for("the new copy", lambda: "jobs" in listed(east))
+        equal((saved_keys(east.dir / "orders.ndjson"), set(roles(west).values())), (["lost"], {"primary"}))
+
+
+def test_a_whole_pair_can_become_one_of_only_default():
+    with Cluster() as east, Cluster() as west:
+        put(east, "default")
+        copy_all_once(east, west)
+        with Mirror(east, west, "--keyspace=default", "--force") as running:
+            running.await_log("copying changes")
+            create_with_key(west, "own")
+            mirror("switch", east, west, "--keyspace=default")
 
 
 def test_a_recovered_keyspace_is_not_taken_for_a_deleted_one():
@@ -298,6 +364,25 @@ def test_a_mirror_without_a_login_closes_all_keyspaces():
         put(east, "orders", "later")
         copy_all_once(east, west, "--allow-open-raft-port", *as_root(east, "from", "secret"), *login)
         ok(west[0].using(authorization=basic("ann", "hers")), "GET", "/keyspaces/orders/kv/later")
+
+
+def test_a_mirror_with_its_old_options_closes_the_new_standby():
+    with Cluster(settings=FAST_LOGINS) as east, Cluster(settings=FAST_LOGINS) as west:
+        copy_all_once(east, west)
+        mirror("switch", east, west)
+        turn_auth_on(west)
+        assert "--from-user root" in mirror("run", east, west, f"--keep-dir={west.dir}/kept", code=6)
+        equal(request(east[0], "GET", "/kv/k")[0], 401)
+
+
+def test_the_copy_of_a_keyspace_that_is_secured_alone_is_closed():
+    with Cluster(settings=FAST_LOGINS) as east, Cluster(settings=FAST_LOGINS) as west:
+        create_with_key(east, "team", "open")
+        with Mirror(east, west, f"--keep-dir={west.dir}/kept") as running:
+            await_whole_copy(east, west)
+            secure_alone(east[0], "team", "secret")
+            running.await_log("a mirror of its own")
+            equal([request(west[0], "GET", f"/keyspaces/{name}/kv/k")[0] for name in ("team", "open")], [401, 200])
 
 
 def test_a_revoked_user_sees_no_later_write_on_the_standby():

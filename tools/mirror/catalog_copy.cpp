@@ -2,16 +2,8 @@
 
 #include <fmt/format.h>
 
-#include "mirror/pump.hpp"
-
 namespace kvstore::mirror {
 namespace {
-
-// A source that runs from old disks may lack keyspaces that it never deleted.
-Failure check_same_history(Side& source, const Side& standby) {
-  Failure failed = failure_of(source.cluster().ask(kv::FeedQuery{standby.status().position}));
-  return failed && needs_base(*failed) ? Failure() : failed;
-}
 
 Failure make_whole(const Side& source, Side& standby) {
   const kv::MirrorSide& its = standby.status();
@@ -35,40 +27,33 @@ kv::CatalogPlan plan_copy(Site& source, Site& target, bool force) {
     if (listed.partner_of(keyspace) == nullptr) unpaired.push_back(keyspace.name);
   }
   std::ignore = target.read(unpaired, &source);  // one that does not respond stays
-  return kv::plan_catalog(listed, target.view(), force);
+  std::erase_if(unpaired, [&](const auto& name) { return !force || listed.find(name) == nullptr; });
+  std::ignore = source.read(unpaired);
+  return kv::plan_catalog(source.view(), target.view(), force);
 }
 
-Failure copy_catalog(Site& source, Site& standby, bool force) {
+Failure copy_catalog(Site& source, Site& standby, bool force, const Log& log) {
   const kv::CatalogPlan plan = plan_copy(source, standby, force);
   const Failure own =
       plan.own.empty() ? Failure() : own_keyspaces_refusal(standby.home(), plan.own);
   if (!standby.home().status().is_whole) {
     if (Failure failed = own ? own : make_whole(source.home(), standby.home())) return failed;
   }
-  const kv::Site &listed = source.view(), &copied = standby.view();
-  if (!kv::copies_catalog(listed.home, copied.home)) return roles_changed();
-  const kv::Site* const recorded = own ? nullptr : &listed;
-  if (!plan.deleted.empty()) {
-    if (Failure failed = check_same_history(source.home(), standby.home())) return failed;
-  }
+  if (!kv::copies_catalog(source.home().status(), standby.home().status())) return roles_changed();
   for (const std::string& name : plan.deleted) {
-    if (Failure failed = standby.remove(name, recorded)) return failed;
+    if (Failure failed = standby.remove(name)) return failed;
+    log(fmt::format("deleted the copy of the keyspace '{}' on {}", name, standby.home().address()));
   }
   Failure first;
   for (const kv::SiteKeyspace* original : plan.put) {
-    Failure failed = standby.put(*original, recorded);
+    Failure failed = standby.put(*original);
     if (failed && failed->code == "mirror_changed") return failed;
     if (!failed || first) continue;
     first = failed;
     first->message =
         fmt::format("cannot copy the keyspace '{}': {}", original->name, first->message);
   }
-  if (first || own) return first ? first : own;
-  const bool is_recorded =
-      copied.source == listed.home.cluster_id && copied.source_version == listed.catalog_version;
-  return is_recorded || standby.has_changed_catalog() || listed.keyspaces.empty()
-             ? Failure()
-             : standby.record(listed);
+  return first ? first : own;
 }
 
 Error own_keyspaces_refusal(const Side& target, const kv::Strings& names) {
@@ -90,6 +75,10 @@ kv::Strings missing_keyspaces(Site& source, Site& target) {
     if ((copied.home.is_whole ? copied.partner_of(keyspace) : copied.find(keyspace.name)) ==
         nullptr)
       names.push_back(keyspace.name);
+  }
+  // The end of a chain also lacks what its middle lacks.
+  for (std::string& name : kv::absent_keyspaces(source.view())) {
+    if (copied.find(name) == nullptr) names.push_back(std::move(name));
   }
   return names;
 }

@@ -1,6 +1,7 @@
 // Gives a standby the keyspaces of its source, and stops those of an old primary.
 #pragma once
 
+#include "mirror/monitor.hpp"
 #include "mirror/site.hpp"
 
 namespace kvstore::mirror {
@@ -15,7 +16,7 @@ kv::CatalogPlan plan_copy(Site& source, Site& target, bool force);
 // can_be_whole() and kv::copies_catalog().  Refresh the standby, and then the source, so that no
 // older list replaces a newer one.  The code of the error is "own_keyspaces" if the standby has
 // keyspaces that must stay.  Unless the pair is whole, nothing is changed then.
-Failure copy_catalog(Site& source, Site& standby, bool force);
+Failure copy_catalog(Site& source, Site& standby, bool force, const Log& log);
 
 // Returns the error for a target with these keyspaces of its own.
 Error own_keyspaces_refusal(const Side& target, const kv::Strings& names);

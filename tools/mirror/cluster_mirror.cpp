@@ -69,7 +69,7 @@ class ClusterMirror {
   std::optional<Sites> sites_;
   bool is_reversed_ = false;
   bool is_one_keyspace_ = false;
-  std::set<std::pair<std::string, uint64_t>> fenced_;  // clusters, and the versions of their roles
+  std::set<std::tuple<std::string, uint64_t, uint64_t>> fenced_;  // see fence()
   const std::shared_ptr<IdlePause> idle_pause_ = std::make_shared<IdlePause>();
 
   std::mutex mutex_;  // guards changes of what follows
@@ -165,7 +165,10 @@ Failure ClusterMirror::look() {
 
 Failure ClusterMirror::follow(Site& source, Site& standby, Clock::time_point asked) {
   const bool is_possible = can_be_whole(source, standby);
-  Failure failed = is_possible ? copy_catalog(source, standby, options_.force) : Failure();
+  // A second mirror, which the standby refuses, must change nothing.
+  Failure failed = is_possible && home_->has_claim()
+                       ? copy_catalog(source, standby, options_.force, log_)
+                       : Failure();
   if (failed && failed->code == "mirror_changed") return failed;
   const bool has_changed = standby.has_changed_catalog();
   if (Failure unread = has_changed ? standby.refresh() : Failure()) return unread;
@@ -187,7 +190,8 @@ Failure ClusterMirror::follow(Site& source, Site& standby, Clock::time_point ask
 
 Failure ClusterMirror::fence(Site& successor, Site& former) {
   const kv::MirrorSide& home = former.home().status();
-  const std::pair role{home.cluster_id, home.version};
+  // A recovery makes a keyspace a primary again, and changes the catalog.
+  const std::tuple role{home.cluster_id, home.version, home.catalog_version};
   if (!kv::stops_all_keyspaces(home) || fenced_.contains(role)) return std::nullopt;
   if (Failure failed = fence_keyspaces(successor, former)) return failed;
   fenced_.insert(role);
@@ -199,7 +203,8 @@ Failure ClusterMirror::fence(Site& successor, Site& former) {
 // The mirror of a keyspace reverses its direction as that of `default` does, so it keeps running.
 void ClusterMirror::run_keyspaces(Site& source, Site& target) {
   const kv::Site &listed = source.view(), &copied = target.view();
-  const bool may_start = kv::is_source_of(listed.home, copied.home) && copied.home.is_whole;
+  const bool may_start =
+      kv::is_source_of(listed.home, copied.home) && copied.home.is_whole && home_->has_claim();
   std::map<ClusterIds, const kv::SiteKeyspace*> wanted;
   for (const kv::SiteKeyspace& original : listed.keyspaces) {
     if (const kv::SiteKeyspace* copy = copied.partner_of(original))

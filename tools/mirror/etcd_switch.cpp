@@ -254,7 +254,7 @@ Failure switch_etcd(Side& from, Side& to, std::chrono::milliseconds patience, co
   warn_of_root(from.options().client, to.options().client, log);
   Failure failed = copy_keys_and_rules(from, to);
   if (failed || (failed = copy_etcd_ttls(keeper, to, *leases, log))) return failed;
-  return promote_at(to, from.status().head);
+  return to.take(kv::PromoteStep{to.status().version, kv::Promotion::kSwitch, from.status().head});
 }
 
 Failure finish_etcd_switch(Side& from, const Side& to) {

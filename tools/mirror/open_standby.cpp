@@ -111,9 +111,17 @@ client::Result<std::string> turn_auth_on(Side& standby, const EtcdContext& conte
   return login;
 }
 
-}  // namespace
+// Returns true if the keyspace has turned auth on by itself.  Otherwise its copy follows `default`.
+bool is_secured_alone(SideOptions keyspace) {
+  keyspace.client.keyspace = "default";
+  keyspace.client.cluster.clear();
+  const client::Result<Side> home = Side::open(std::move(keyspace));
+  return home && !home->status().auth_on;
+}
 
-Error close_open_standby(const SideOptions& from, const SideOptions& to, Error why) {
+// `flag` begins the flags for the standby.
+Error close_side(const SideOptions& from, const SideOptions& to, const char* flag, bool is_part,
+                 Error why) {
   client::Result<Side> standby = Side::open(to);
   if (!standby) return etcd::is_transient(standby.error()) ? standby.error() : why;
   const kv::MirrorSide its = standby->status();
@@ -123,7 +131,7 @@ Error close_open_standby(const SideOptions& from, const SideOptions& to, Error w
   const client::Result<bool> must_close =
       from.is_etcd ? is_secured_etcd(from, its.peer) : is_secured_kvstore(from, its.peer, why);
   if (!must_close && etcd::is_transient(must_close.error())) return must_close.error();
-  if (!must_close || !*must_close) return why;
+  if (!must_close || !*must_close || (is_part && !is_secured_alone(from))) return why;
 
   if (why.code == "open_standby")
     why.message = "the source has auth on, and this copy has its own users";
@@ -136,13 +144,20 @@ Error close_open_standby(const SideOptions& from, const SideOptions& to, Error w
   }
   why.code = "standby_closed";
   why.message += fmt::format(
-      ". The standby now has auth on too. To continue, pass root's login for the source, and "
-      "--to-user "
-      "root --to-password-file {}",
-      *login);
+      ". The standby now has auth on too. To continue, {0} root's login for the source, and "
+      "{1}-user root {1}-password-file {2}",
+      is_part ? "give this keyspace a mirror of its own, with" : "pass", flag, *login);
   if (its.peer.own_rules)
     why.message += ". For an open copy, run 'auth off' there, and pass --allow-open-standby";
   return why;
+}
+
+}  // namespace
+
+Error close_open_standby(const SideOptions& from, const SideOptions& to, bool is_part, Error why) {
+  Error error = close_side(from, to, "--to", is_part, why);
+  if (from.is_etcd || error.message != why.message) return error;
+  return close_side(/*from=*/to, /*to=*/from, "--from", is_part, std::move(why));
 }
 
 }  // namespace kvstore::mirror

@@ -71,9 +71,8 @@ class Runner {
         pause = kNewKeyspacePause;
         continue;
       }
-      // The `default` of a whole cluster closes its other keyspaces.
-      if (is_permanent(error) && !options_.part)
-        error = close_open_standby(options_.from, options_.to, error);
+      if (is_permanent(error))
+        error = close_open_standby(options_.from, options_.to, options_.part.has_value(), error);
       monitor_.set_error(error.message);
       const bool is_refused = is_permanent(error) && !may_pass(error);
       if (is_refused && !options_.part) return error;
@@ -92,6 +91,11 @@ class Runner {
     is_stopped_ = is_interrupted_ = true;
     cancel_.cancel();
     stopped_.notify_all();
+  }
+
+  bool has_claim() {
+    const std::lock_guard lock(mutex_);
+    return claim_ != nullptr;
   }
 
   // Also ends the attempt if the standby has another role or mirror, or needs a login, which an
@@ -167,7 +171,8 @@ class Runner {
       return waiting("the source is still waiting for its own first copy");
     if (Failure failed = check_encryption(source, target)) return *failed;
     const bool has_own_rules =
-        !options_.prefixes.empty() || (action != kStart && target.status().peer.own_rules);
+        !options_.prefixes.empty() || (action == kStart ? options_.part && options_.part->own_rules
+                                                        : target.status().peer.own_rules);
     guards_open_copy_ = has_own_rules && !target.status().auth_on && !options_.allows_open_standby;
     if (guards_open_copy_ && source.status().auth_on) return open_standby_refusal();
     if (action == kStart || action == kMove) return start(pairing);
@@ -176,6 +181,8 @@ class Runner {
         action == kDiverged ? true : has_keys_after_fork(source, target);
     if (!is_ahead) return is_ahead.error();
     if (*is_ahead) return restart(pairing);
+    // With --keyspace, --force makes it a copy of only `default`.
+    if (options_.force && !options_.starts_whole && target.status().is_whole) return start(pairing);
     if (const auto step = kv::update_step(source.status(), target.status()))
       return target.cluster().take(*step).value_or(roles_changed());
     if (options_.force && target.status().role == kv::MirrorRole::kStandby) {
@@ -375,6 +382,10 @@ PairMirror::~PairMirror() {
 
 void PairMirror::stop() {
   runner_->stop();
+}
+
+bool PairMirror::has_claim() const {
+  return runner_->has_claim();
 }
 
 bool PairMirror::has_ended(std::chrono::milliseconds wait) const {

@@ -43,6 +43,8 @@ class PairMirror {
 
   void stop();
   bool has_ended(std::chrono::milliseconds wait = {}) const;
+  // Returns true if the standby has accepted it as its mirror.
+  bool has_claim() const;
   // Waits for the end.
   Failure result() { return outcome_.get(); }
   const Monitor& monitor() const { return monitor_; }

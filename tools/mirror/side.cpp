@@ -194,10 +194,6 @@ Failure check_permission(Side& side) {
   return failed && failed->code == "mirror_changed" ? std::nullopt : failed;
 }
 
-Failure promote_at(Side& standby, const kv::FeedPosition& position) {
-  return standby.take(kv::PromoteStep{standby.status().version, kv::Promotion::kSwitch, position});
-}
-
 std::string warning_of_raft_port(const Side& standby) {
   const kv::MirrorSide& its = standby.status();
   if (!its.auth_on || its.peer.own_rules || !its.has_open_raft_port || its.allows_plaintext)

@@ -90,9 +90,6 @@ bool has_cluster_root(Side& side);
 Failure check_permission(Side& side);
 // Fails with "no_space" if the standby would refuse puts that its source accepts.
 Failure check_can_write(const Side& source, Side& standby);
-// Makes `standby` the primary if it has reached `position`.
-Failure promote_at(Side& standby, const kv::FeedPosition& position);
-
 // Returns a warning if the copied users protect a standby only from its clients, or "".
 std::string warning_of_raft_port(const Side& standby);
 

@@ -61,10 +61,8 @@ Failure Site::list() {
   auto document = sdk::parse_json<nlohmann::json>(listed->json);
   view_ = {.catalog_version = number_in(document["version"])};
   changed_version_ = view_.catalog_version;
-  if (nlohmann::json& source = document["copy_of"]; source.is_object()) {
-    if (source["cluster_id"].is_string()) view_.source = source["cluster_id"];
-    view_.source_version = number_in(source["version"]);
-  }
+  for (const nlohmann::json& mark : document["deletions"])
+    view_.deletions.push_back(static_cast<uint32_t>(number_in(mark)));
   for (const client::Keyspace& keyspace : listed->keyspaces) {
     if (keyspace.name != "default") view_.keyspaces.push_back(site_keyspace(keyspace));
   }
@@ -117,28 +115,16 @@ Failure Site::read(const kv::Strings& names, const Site* source) {
   return failed;
 }
 
-Failure Site::put(const kv::SiteKeyspace& original, const kv::Site* source) {
+Failure Site::put(const kv::SiteKeyspace& original) {
   auto request = sdk::parse_json<nlohmann::json>(original.settings);
   request["name"] = original.name;
   request["origin"] = original.origin;
-  return change(std::move(request), source);
+  return change(std::move(request));
 }
 
-Failure Site::remove(const std::string& name, const kv::Site* source) {
-  return change({{"name", name}}, source);
-}
-
-Failure Site::record(const kv::Site& source) {
-  return change(nlohmann::json::object(), &source);
-}
-
-Failure Site::change(nlohmann::json request, const kv::Site* source) {
+Failure Site::change(nlohmann::json request) {
   request["version"] = home_.status().version;
   request["catalog_version"] = changed_version_;
-  if (source != nullptr) {
-    request["source"] = source->home.cluster_id;
-    request["source_version"] = source->catalog_version;
-  }
   const auto response = home_.cluster().client().mirror_json("keyspace", request.dump());
   if (!response) return response.error();
   auto document = sdk::parse_json<nlohmann::json>(*response);

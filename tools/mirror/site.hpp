@@ -36,17 +36,16 @@ class Site {
   SideOptions options_of(const kv::SiteKeyspace& keyspace, const Site* source) const;
 
   // These change the catalog of a standby.  They fail with "mirror_changed" if it or the role is no
-  // longer as at refresh().  `source` is recorded as kv::Site::source, unless it is null.
-  Failure put(const kv::SiteKeyspace& original, const kv::Site* source);
-  Failure remove(const std::string& name, const kv::Site* source);
-  Failure record(const kv::Site& source);
+  // longer as at refresh().
+  Failure put(const kv::SiteKeyspace& original);
+  Failure remove(const std::string& name) { return change({{"name", name}}); }
   bool has_changed_catalog() const { return changed_version_ != view_.catalog_version; }
 
  private:
   Site(Side home, client::CancelToken cancel)
       : home_(std::move(home)), cancel_(std::move(cancel)) {}
   Failure list();
-  Failure change(nlohmann::json request, const kv::Site* source);
+  Failure change(nlohmann::json request);
 
   Side home_;
   client::CancelToken cancel_;

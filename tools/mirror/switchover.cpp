@@ -1,7 +1,7 @@
 #include "mirror/switchover.hpp"
 
 #include <algorithm>
-#include <set>
+#include <map>
 #include <thread>
 
 #include <fmt/format.h>
@@ -18,6 +18,7 @@ namespace {
 // Each round copies what arrived during the previous one, so that little is left for the pause.
 constexpr int kCatchUpRounds = 2;
 constexpr std::chrono::milliseconds kFirstCopyPause{50};
+constexpr std::chrono::seconds kCatchUpInterval{3};
 
 Failure check_switch(const Side& from, const Side& to) {
   const kv::MirrorStatus& source = from.status();
@@ -42,7 +43,10 @@ Failure check_switch(const Side& from, const Side& to) {
         "--detach'");
   if (!source.is_primary() && !(source.role == kv::MirrorRole::kDemoted && from.has_peer(to)))
     return refusal(
-        fmt::format("{} is not the primary: see {}", from.address(), source.peer.address));
+        fmt::format("{} is not the primary: see {}{}", from.address(), source.peer.address,
+                    source.follows() && !from.options().client.keyspace.empty()
+                        ? ". To end that copy, run 'mirror promote --detach' here, with --keyspace"
+                        : ""));
   return std::nullopt;
 }
 
@@ -112,7 +116,7 @@ class Switch {
   const Log& log_;
   std::vector<Pair> pairs_;
   std::mutex mutex_;
-  std::set<std::string> prepared_;  // by the source's cluster id
+  std::map<std::string, std::optional<Clock::time_point>> caught_up_;  // by the source's cluster id
 };
 
 Failure Switch::run() {
@@ -155,19 +159,19 @@ Failure Switch::attempt() {
   return take_stages();
 }
 
-// Only a keyspace that is new since the last attempt needs the slow checks.
+// Only a keyspace that is new since the last attempt needs the slow checks.  An attempt must be
+// quick to fit between two changes of a busy catalog.
 Failure Switch::check(Side& from, Side& to) {
   if (to.has_left(from, kv::Promotion::kSwitch)) return std::nullopt;
   if (Failure failed = check_switch(from, to)) return failed;
   std::unique_lock lock(mutex_);
-  const bool is_prepared = prepared_.contains(from.status().cluster_id);
+  std::optional<Clock::time_point>& caught_up = caught_up_[from.status().cluster_id];
   lock.unlock();
-  if (is_prepared) return catch_up(from.source(), to);
-  Failure failed = check_encryption(from, to);
-  if (failed || (from.status().is_primary() && (failed = prepare(from, to)))) return failed;
-  lock.lock();
-  prepared_.insert(from.status().cluster_id);
-  return std::nullopt;
+  if (caught_up && Clock::now() < *caught_up + kCatchUpInterval) return std::nullopt;
+  Failure failed = caught_up ? catch_up(from.source(), to) : check_encryption(from, to);
+  if (!failed && !caught_up && from.status().is_primary()) failed = prepare(from, to);
+  if (!failed) caught_up = Clock::now();
+  return failed;
 }
 
 Failure Switch::await_first_copies(const kv::Strings& names) const {
@@ -195,12 +199,15 @@ Failure Switch::pair_keyspaces() {
     }
     if (!to_.status().is_whole && (failed = await_first_copies(missing_keyspaces(source, target))))
       return failed;
-    failed = copy_catalog(source, target, /*force=*/false);
+    failed = copy_catalog(source, target, /*force=*/false, log_);
     // Keyspaces that only the target has are no reason to keep a plain pair from switching.
     if (failed && failed->code == "own_keyspaces" && !to_.status().is_whole &&
         source.names().empty())
       return std::nullopt;
     if (failed || (failed = target.refresh())) return failed;
+    for (const kv::SiteKeyspace& copy : target.view().keyspaces) {
+      if (source.view().partner_of(copy) == nullptr) return roles_changed();
+    }
   } else if (!to_.status().is_whole) {
     if (source.names().empty()) return std::nullopt;
     return refusal("only 'default' has switched: pass --keyspace for " +
@@ -253,7 +260,12 @@ Failure Switch::take_stages() {
 Failure Switch::take(kv::SwitchStage::Action action, const Pair& pair) {
   using enum kv::SwitchStage::Action;
   const auto& [name, from, to] = pair;
-  if (action == kPromote) return promote_at(to, from.status().handover);
+  if (action == kPromote) {
+    const uint64_t listed = name.empty() && sites_.to.is_cluster()
+                                ? sites_.to.view().catalog_version
+                                : to.status().catalog_version;
+    return to.take(kv::switch_promotion({from.status(), to.status()}, listed));
+  }
   if (action == kReverse) return from.take(kv::reverse_step(to.status(), from.status()));
   if (action != kDemote) {
     const Failure failed = action == kDrain

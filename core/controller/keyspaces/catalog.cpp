@@ -33,7 +33,7 @@ enum KeyspaceFlags : uint8_t {
 
 // Returns the oldest format that can hold it.
 uint8_t format_of(const Catalog& catalog) {
-  if (!catalog.source.empty() ||
+  if (!catalog.deletions.empty() ||
       std::ranges::any_of(catalog.keyspaces, [](const Keyspace& k) { return !k.origin.empty(); }))
     return kCatalogFormatWithOrigins;
   if (std::ranges::any_of(catalog.keyspaces,
@@ -202,8 +202,7 @@ Result<CatalogPtr> Catalog::decode(const kv::CatalogRecord& record) {
       catalog->predecessors.push_back(decode_keyspace(&d));
   }
   if (format == kCatalogFormatWithOrigins) {
-    catalog->source = d.bytes();
-    catalog->source_version = d.varint();
+    for (uint64_t n = d.count(); n != 0 && d.ok(); n--) catalog->deletions.push_back(d.u32());
   }
   if (!d.done() || format != format_of(*catalog) || !is_consistent(*catalog))
     return corrupt("the catalog of keyspaces is damaged");
@@ -224,8 +223,8 @@ std::string Catalog::encode() const {
   if (format != kCatalogFormat) e.varint(predecessors.size());
   for (const Keyspace& old : predecessors) encode_keyspace(old, &e);
   if (format == kCatalogFormatWithOrigins) {
-    e.bytes(source);
-    e.varint(source_version);
+    e.varint(deletions.size());
+    for (const uint32_t mark : deletions) e.u32(mark);
   }
   return out;
 }

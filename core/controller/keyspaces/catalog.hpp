@@ -90,9 +90,8 @@ struct Catalog {
   // The earlier groups of the keyspaces that are being recovered, with only their surviving
   // replicas, the best first.  These keep their files, but do not run.
   std::vector<Keyspace> predecessors;
-  // The cluster whose catalog a mirror has last copied, and its version then.  See kv::Site.
-  std::string source;
-  uint64_t source_version = 0;
+  // The latest deletions that standbys must repeat, the oldest first.  See kv::deletion_mark().
+  std::vector<uint32_t> deletions;
 
   // CORRUPT for anything malformed.  A record of version 0 gives an empty catalog.
   static Result<std::shared_ptr<const Catalog>> decode(const kv::CatalogRecord& record);
@@ -122,7 +121,7 @@ struct Catalog {
 };
 using CatalogPtr = std::shared_ptr<const Catalog>;
 
-// Returns true if the text can be Keyspace::origin or Catalog::source.
+// Returns true if the text can be Keyspace::origin.
 bool is_cluster_label(const std::string& text);
 // INVALID unless sdk::is_keyspace_name().
 Status validate_keyspace_name(Bytes name);

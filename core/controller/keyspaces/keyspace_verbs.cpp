@@ -34,11 +34,18 @@ const kv::MirrorState& role_of(const Context& ctx) {
 }
 
 // The mirror of a standby replaces neither a copy that has failed, nor a keyspace with own writes.
+// One without a leader would also block a rejoin.
 Status check_deletable(const Context& ctx, const Keyspace& keyspace, const Survey& survey) {
   const ReplicaInfo* leader = survey.leader_of(keyspace);
-  if (role_of(ctx).follows() && (leader == nullptr || survey.progress_of(leader->id)->is_primary))
+  if (leader == nullptr || (role_of(ctx).follows() && survey.progress_of(leader->id)->is_primary))
     return Status();
   return role_of(ctx).check_catalog_writable();
+}
+
+// A standby that gives up its copy must not take those further down a chain with it.
+Status remove_for_client(const Context& ctx, Placement* placement, const std::string& name) {
+  return role_of(ctx).check_catalog_writable().ok() ? placement->remove_with_copies(name)
+                                                    : placement->remove(name);
 }
 
 // A new or restored keyspace is as protected as `default`.
@@ -197,7 +204,7 @@ void KeyspaceVerbs::try_deletion(ControlPtr control, const Deletion& deletion) {
     if (deletion.if_empty) return remove_if_empty(std::move(call), deletion, found, deleted);
     const auto edit = [=, this, old = *keyspace](Placement* placement) {
       const Status allowed = check_deletable(ctx_, old, found);
-      return allowed.ok() ? placement->remove(name) : allowed;
+      return allowed.ok() ? remove_for_client(ctx_, placement, name) : allowed;
     };
     change(std::move(call), edit, deleted);
   });
@@ -214,7 +221,7 @@ void KeyspaceVerbs::remove_if_empty(ControlPtr control, const Deletion& deletion
     if (!found.has_leader(**keyspace)) return not_empty("may have keys");
     (*keyspace)->keep_empty(true);
     *keys = found.keys_under_quota(**keyspace);
-    if (*keys == 0U) return placement->remove(deletion.name);
+    if (*keys == 0U) return remove_for_client(ctx_, placement, deletion.name);
     if (*keys) (*keyspace)->keep_empty(false);
     return Status();
   };
@@ -254,7 +261,9 @@ void KeyspaceVerbs::start_recovery(ControlPtr control, const RecoveryRequest& re
                                    bool is_dry_run, const Survey& found) {
   const auto response = std::make_shared<std::string>();
   const auto edit = [=, this](Placement* placement) {
-    if (!role_of(ctx_).check_catalog_writable().ok()) {
+    // A rejoin can save the last writes of a fenced cluster only from a keyspace that works.
+    if (!role_of(ctx_).check_catalog_writable().ok() &&
+        role_of(ctx_).role != kv::MirrorRole::kFenced) {
       return Status(Code::kConflict,
                     "this cluster is not the primary: delete the keyspace, so that the mirror "
                     "copies it again. If the primary is lost too, first run 'kvstore-client mirror "
@@ -307,12 +316,10 @@ void KeyspaceVerbs::follow(ControlPtr control) {
   Arguments arguments(control->json);
   const std::optional<uint64_t> role_version = arguments.number("version");
   const std::optional<uint64_t> catalog_version = arguments.number("catalog_version");
-  const std::optional<std::string> source = arguments.text("source");
-  const uint64_t source_version = arguments.number("source_version").value_or(0);
-  const std::optional<std::string> name = arguments.text("name"), origin = arguments.text("origin");
+  const std::string name = arguments.required_text("name");
+  const std::optional<std::string> origin = arguments.text("origin");
   const KeyspaceSettings settings(&arguments);
-  if ((source && !is_cluster_label(*source)) || (origin && !is_cluster_label(*origin)))
-    arguments.fail("'source' and 'origin' must be cluster ids");
+  if (origin && !is_cluster_label(*origin)) arguments.fail("'origin' must be a cluster id");
   Status status = arguments.finish();
   if (status.ok()) status = LevelCheck(ctx_, peers_).check_level(kv::kWholeStandbyLevel);
   if (!status.ok()) return control->fail(status);
@@ -320,14 +327,13 @@ void KeyspaceVerbs::follow(ControlPtr control) {
     const kv::MirrorState& role = role_of(ctx_);
     if (role.is_primary() || role.version != role_version || catalog_->version != catalog_version)
       return kv::mirror_changed();
-    if (source) placement->set_source(*source, source_version);
-    if (!name || !origin) return name ? placement->remove(*name) : Status();
-    if (const Result<Keyspace*> existing = placement->find(*name)) {
+    if (!origin) return placement->remove_with_copies(name);
+    if (const Result<Keyspace*> existing = placement->find(name)) {
       (*existing)->origin = *origin;
       return settings.apply(*existing);
     }
     Keyspace keyspace;
-    keyspace.name = *name;
+    keyspace.name = name;
     keyspace.origin = *origin;
     if (Status s = inherit_access(ctx_, &keyspace); !s.ok()) return s;
     if (Status s = settings.apply(&keyspace); !s.ok()) return s;

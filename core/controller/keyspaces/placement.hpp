@@ -82,11 +82,8 @@ class Placement {
   // The node has rejoined with a new id, and still has the files of its replicas.
   void change_id(raft::NodeId former, const Host& node);
 
-  // Records which catalog a mirror has copied.
-  void set_source(const std::string& cluster, uint64_t version) {
-    catalog_.source = cluster;
-    catalog_.source_version = version;
-  }
+  // As remove(), but the standbys delete their copies too.
+  Status remove_with_copies(const std::string& name);
 
   // Returns the keyspace for a change of its settings.
   Result<Keyspace*> find(const std::string& name);

@@ -128,8 +128,7 @@ ordered_json Survey::describe_all(const Context& ctx, const Catalog& catalog) co
   ordered_json out{{"keyspaces", std::move(keyspaces)},
                    {"drained", std::move(drained)},
                    {"version", catalog.version}};
-  if (!catalog.source.empty())
-    out["copy_of"] = {{"cluster_id", catalog.source}, {"version", catalog.source_version}};
+  if (!catalog.deletions.empty()) out["deletions"] = catalog.deletions;
   return out;
 }
 

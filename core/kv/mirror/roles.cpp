@@ -63,11 +63,12 @@ bool is_unused(const MirrorState& state, const FollowStep& step, const RoleConte
          (!has_rules || step.peer.own_rules);
 }
 
-// Returns true if the step only selects other keys of the revision that the standby has.
-bool changes_only_prefixes(const MirrorState& state, const FollowStep& step,
-                           const RoleContext& store) {
+// Returns true if the step only selects less or more of the revision that the standby has.
+bool changes_only_scope(const MirrorState& state, const FollowStep& step,
+                        const RoleContext& store) {
   return store.feature_level >= kWholeStandbyLevel && state.follows() &&
-         step.peer.id == state.peer.id && step.peer.prefixes != state.peer.prefixes &&
+         step.peer.id == state.peer.id &&
+         (step.peer.prefixes != state.peer.prefixes || (state.is_whole && !step.is_whole)) &&
          step.position.revision == store.head.revision && !state.report.has_diverged &&
          may_include(step.lineage, state.peer_lineage, store.head.revision);
 }
@@ -114,7 +115,6 @@ Result<MirrorState> after_step(MirrorState state, const FollowStep& step,
   const bool is_same = !step.force && step.peer.id == state.peer.id &&
                        step.peer.prefixes == state.peer.prefixes &&
                        step.peer.own_rules == state.peer.own_rules;
-  state.is_whole = step.is_whole || (is_same && state.is_whole);
   if (is_same && state.follows() && can_follow(state, step.lineage)) {
     state.version++;
   } else if (is_same && state.role == kDemoted && step.epoch > state.epoch &&
@@ -135,11 +135,12 @@ Result<MirrorState> after_step(MirrorState state, const FollowStep& step,
                     Reason::kMirrorDiverged);
     }
     if (Status s = check_replaceable(store.head.revision, step.position.revision);
-        !s.ok() && !changes_only_prefixes(state, step, store))
+        !s.ok() && !changes_only_scope(state, step, store))
       return s;
     state = with_role(state, kCopying, store);
     state.position = {};
   }
+  state.is_whole = step.is_whole || (is_same && state.is_whole);
   state.peer = step.peer;
   state.peer_lineage = step.lineage;
   state.epoch = step.epoch;
@@ -204,6 +205,7 @@ Result<MirrorState> after_step(MirrorState state, const PromoteStep& step,
   if (step.promotion == Promotion::kSwitch) {
     if (state.role != kStandby) return wrong_role(state, "switch");
     if (!state.position.includes(step.position)) return mirror_changed();
+    if (step.is_whole && store.catalog_version != step.catalog_version) return mirror_changed();
   } else if (step.promotion == Promotion::kFailover) {
     const Result<uint64_t> revision = revision_of_failover(state, step, store, steps);
     if (!revision) return revision.status();

@@ -3,6 +3,9 @@
 #include <algorithm>
 #include <ranges>
 
+#include "base/crc32c.hpp"
+#include "kv/mirror/roles.hpp"
+
 namespace kvstore::kv {
 namespace {
 
@@ -12,12 +15,15 @@ bool can_adopt(const SiteKeyspace& original, const SiteKeyspace& copy) {
          copy.status->peer.prefixes.empty();
 }
 
-// Returns true if the source has listed all keyspaces of the standby, and so has deleted those that
-// it lacks now.  After a failover or a start from old disks, it may never have had them.
-bool has_listed_all(const Site& source, const Site& standby) {
-  if (standby.source == source.home.cluster_id)
-    return standby.source_version <= source.catalog_version;
-  return source.home.promotion == Promotion::kSwitch && source.home.has_peer(standby.home);
+// After a failover or a start from old disks, the source also lacks keyspaces that nobody deleted.
+bool is_copy_of_deleted(const Site& source, const SiteKeyspace& copy) {
+  const uint32_t mark = deletion_mark(copy.name, copy.status->peer.id);
+  return !copy.status->report.has_diverged && std::ranges::count(source.deletions, mark) != 0;
+}
+
+bool can_replace(const SiteKeyspace* original, const MirrorSide& copy) {
+  return original != nullptr && original->status &&
+         check_replaceable(copy.head.revision, original->status->head.revision).ok();
 }
 
 }  // namespace
@@ -30,6 +36,10 @@ const SiteKeyspace* Site::find(Bytes name) const {
 const SiteKeyspace* Site::partner_of(const SiteKeyspace& other) const {
   const SiteKeyspace* own = find(other.name);
   return own != nullptr && own->origin == other.origin ? own : nullptr;
+}
+
+uint32_t deletion_mark(Bytes name, Bytes cluster_id) {
+  return crc32c(crc32c(0, name), cluster_id);
 }
 
 bool can_be_whole(const MirrorSide& source, const MirrorSide& target) {
@@ -56,15 +66,15 @@ bool is_empty_copy(const MirrorSide& keyspace) {
 
 CatalogPlan plan_catalog(const Site& source, const Site& standby, bool force) {
   CatalogPlan plan;
-  const bool may_delete = force || has_listed_all(source, standby);
   for (const SiteKeyspace& copy : standby.keyspaces) {
     const SiteKeyspace* original = source.find(copy.name);
     if (original != nullptr && (original->origin == copy.origin || can_adopt(*original, copy)))
       continue;
     const std::optional<MirrorSide>& its = copy.status;
     const bool has_no_own_writes = its && (its->follows() || its->role == MirrorRole::kDemoted);
-    const bool goes =
-        standby.home.is_whole && has_no_own_writes && (may_delete || is_empty_copy(*its));
+    const bool goes = standby.home.is_whole && has_no_own_writes &&
+                      (is_copy_of_deleted(source, copy) || is_empty_copy(*its) ||
+                       (force && can_replace(original, *its)));
     (goes ? plan.deleted : plan.own).push_back(copy.name);
   }
   for (const SiteKeyspace& original : source.keyspaces) {
@@ -105,12 +115,25 @@ std::optional<SwitchStage> next_switch_stage(std::span<const SwitchPair> pairs) 
   return std::nullopt;
 }
 
-Strings unready_keyspaces(const Site& site, Promotion promotion) {
+PromoteStep switch_promotion(const SwitchPair& pair, uint64_t catalog_version) {
+  return {.version = pair.to.version,
+          .promotion = Promotion::kSwitch,
+          .position = pair.from.handover,
+          .is_whole = pair.to.is_whole,
+          .catalog_version = pair.to.is_whole ? catalog_version : 0};
+}
+
+Strings absent_keyspaces(const Site& site) {
   Strings names;
   for (const auto part : std::views::split(site.home.report.missing, ',')) {
     const std::string name(part.begin(), part.end());
     if (site.find(name) == nullptr) names.push_back(name);
   }
+  return names;
+}
+
+Strings unready_keyspaces(const Site& site, Promotion promotion) {
+  Strings names = absent_keyspaces(site);
   for (const SiteKeyspace& keyspace : site.keyspaces) {
     const std::optional<MirrorSide>& its = keyspace.status;
     const bool is_ready =

@@ -27,14 +27,15 @@ struct Site {
   MirrorSide home = {};  // `default`
   uint64_t catalog_version = 0;
   std::vector<SiteKeyspace> keyspaces = {};
-  // The cluster that listed all these keyspaces when a mirror last copied its catalog.
-  std::string source = {};
-  uint64_t source_version = 0;
+  std::vector<uint32_t> deletions = {};  // the marks of the latest ones
 
   // These return null if there is no such keyspace.
   const SiteKeyspace* find(Bytes name) const;
   const SiteKeyspace* partner_of(const SiteKeyspace& other) const;
 };
+
+// Identifies a deleted keyspace.  After a start from old disks, another one may get the same id.
+uint32_t deletion_mark(Bytes name, Bytes cluster_id);
 
 // Returns true if one mirror may cover all keyspaces of these clusters.
 bool can_be_whole(const MirrorSide& source, const MirrorSide& target);
@@ -50,7 +51,7 @@ struct CatalogPlan {
   Strings own = {};  // they stay, because the standby may have the only copy of their writes
 };
 // Needs the status of each keyspace of the standby that has no partner.  With `force`, it also
-// deletes the copies that an earlier source has left.
+// needs those of their namesakes, and replaces the copies that these are ahead of.
 CatalogPlan plan_catalog(const Site& source, const Site& standby, bool force);
 
 // One keyspace in a switch.
@@ -73,7 +74,11 @@ struct SwitchStage {
 };
 // The first pair is `default`, or the only one.  Returns nullopt once the switch is complete.
 std::optional<SwitchStage> next_switch_stage(std::span<const SwitchPair> pairs);
+// Returns the step for kPromote.  `catalog_version` is that of the standby when it was paired.
+PromoteStep switch_promotion(const SwitchPair& pair, uint64_t catalog_version);
 
+// Returns the keyspaces that its mirror has last reported as missing, and that it still lacks.
+Strings absent_keyspaces(const Site& site);
 // Returns the keyspaces without which the cluster would take over: those that it lacks, that are
 // incomplete, or that have no status.
 Strings unready_keyspaces(const Site& site, Promotion promotion);

@@ -123,6 +123,9 @@ struct PromoteStep {
   FeedPosition position = {};
   // Not 0: a failover also passes this revision of another store, and works on a primary too.
   uint64_t above_revision = 0;
+  // As in DemoteStep.  A slow mirror may still create a keyspace that the source has deleted.
+  bool is_whole = false;
+  uint64_t catalog_version = 0;
 
   static void fields(auto& self, const auto& visit) {
     visit("version", self.version);
@@ -131,6 +134,10 @@ struct PromoteStep {
   }
   static void added_fields(auto& self, const auto& visit) {
     visit("above_revision", self.above_revision);
+  }
+  static void cluster_fields(auto& self, const auto& visit) {
+    visit("whole", self.is_whole);
+    visit("catalog_version", self.catalog_version);
   }
 };
 

@@ -119,7 +119,7 @@ API = {
     # With another version, the node stays a primary.
     **{f"POST /mirror/{step}": Row(ROOT, sends({"version": 9}), f"mirror.{step}", 409)
        for step in ("follow", "install", "apply", "report", "demote", "promote")},
-    "POST /mirror/keyspace": Row(ROOT, sends({"version": 9}), "keyspace.follow", 409),
+    "POST /mirror/keyspace": Row(ROOT, sends({"version": 9, "name": "none"}), "keyspace.follow", 409),
 
     "GET /auth": Row(USER, verb="auth.status"),
     "PUT /auth": Row(ROOT, sends({"state": "off"}), "auth.set"),

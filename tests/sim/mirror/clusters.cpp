@@ -23,16 +23,16 @@ struct Cluster {
   };
   struct Catalog {
     std::map<std::string, Keyspace> keyspaces;
-    std::string source = {};
-    uint64_t source_version = 0;
+    std::vector<uint32_t> deletions = {};
+
+    void remove_with_copies(const std::string& name) {
+      deletions.push_back(kv::deletion_mark(name, keyspaces.at(name).store->side().cluster_id));
+      keyspaces.erase(name);
+    }
   };
 
   kv::Site view() const {
-    kv::Site site{home->side(),
-                  home->machine().catalog()->version,
-                  {},
-                  catalog.source,
-                  catalog.source_version};
+    kv::Site site{home->side(), home->machine().catalog()->version, {}, catalog.deletions};
     for (const auto& [name, keyspace] : catalog.keyspaces) {
       const MirrorSide side = keyspace.store->side();
       site.keyspaces.push_back({name, side.cluster_id, keyspace.origin, "", side});
@@ -88,7 +88,7 @@ class ClusterSchedule {
     };
     for (const Cluster& cluster : clusters_) {
       const kv::Site site = cluster.view();
-      line += fmt::format("\n    {}; catalog of {}", text(site.home), site.source);
+      line += "\n    " + text(site.home);
       for (const kv::SiteKeyspace& one : site.keyspaces)
         line += fmt::format("\n      {} ({}): {}", one.name, one.origin, text(*one.status));
     }
@@ -166,16 +166,21 @@ class ClusterSchedule {
   void change_keyspace(Cluster& cluster, const std::string& name) {
     if (!cluster.home->side().check_catalog_writable().ok()) return;
     Cluster::Catalog next = cluster.catalog;
-    const auto old = next.keyspaces.extract(name);
-    if (!old) {
+    const std::string gone = next.keyspaces.contains(name) ? next.keyspaces[name].origin : "";
+    // As after a start from old disks, the keyspace and its writes vanish without a deletion.
+    const bool is_lost = !gone.empty() && world_.chance(10);
+    if (gone.empty()) {
       StorePtr store = new_store(false);
       next.keyspaces[name] = {store->side().cluster_id, store};
+    } else if (is_lost) {
+      next.keyspaces.erase(name);
+    } else {
+      next.remove_with_copies(name);
     }
-    commands_.emplace_back(
-        [this, commit = proposal(cluster, next), gone = old ? old.mapped().origin : ""] {
-          if (commit() && !gone.empty()) deleted_.insert(gone);
-          return false;
-        });
+    commands_.emplace_back([=, this, commit = proposal(cluster, next)] {
+      if (commit() && !gone.empty()) (is_lost ? lost_ : deleted_).insert(gone);
+      return false;
+    });
   }
 
   // ---- The mirror
@@ -207,18 +212,13 @@ class ClusterSchedule {
     for (const std::string& name : plan.deleted) {
       require(deleted_.contains(copied.find(name)->origin) || standby[name].keys().empty(),
               "a mirror deletes only the keyspaces that a client has deleted", name);
-      next.keyspaces.erase(name);
+      next.remove_with_copies(name);
     }
     for (const kv::SiteKeyspace* original : plan.put) {
       Cluster::Keyspace& keyspace = next.keyspaces[original->name];
       keyspace = {original->origin, keyspace.store ? keyspace.store : new_store(true)};
     }
-    if (plan.own.empty())
-      std::tie(next.source, next.source_version) =
-          std::tuple(listed.home.cluster_id, listed.catalog_version);
-    if (plan.deleted.empty() && plan.put.empty() && next.source == copied.source &&
-        next.source_version == copied.source_version)
-      return nullptr;
+    if (plan.deleted.empty() && plan.put.empty()) return nullptr;
     return proposal(standby, next);
   }
 
@@ -288,11 +288,13 @@ class ClusterSchedule {
         }))
       return nullptr;
     return [=, this, &from, &to, number = ++switches_] {
-      return number == switches_ && switch_step(from, to, pairs, listed.catalog_version);
+      return number == switches_ &&
+             switch_step(from, to, pairs, listed.catalog_version, copied.catalog_version);
     };
   }
 
-  bool switch_step(Cluster& from, Cluster& to, const Pairs& pairs, uint64_t catalog_version) {
+  bool switch_step(Cluster& from, Cluster& to, const Pairs& pairs, uint64_t catalog_version,
+                   uint64_t copied_version) {
     using enum kv::SwitchStage::Action;
     std::list<MirrorSide> sides;
     std::vector<kv::SwitchPair> statuses;
@@ -305,12 +307,11 @@ class ClusterSchedule {
     const auto& [its, own] = statuses[i];
     kv::DemoteStep demotion = kv::demote_step(own, its);
     if (demotion.is_whole) demotion.catalog_version = catalog_version;
-    const bool is_done =
-        stage->action == kDemote ? source->take(demotion)
-        : stage->action == kPromote
-            ? target->take(kv::PromoteStep{own.version, Promotion::kSwitch, its.handover})
-        : stage->action == kReverse ? source->take(kv::reverse_step(own, its))
-                                    : target->copy_from(*source).has_value();
+    const bool is_done = stage->action == kDemote ? source->take(demotion)
+                         : stage->action == kPromote
+                             ? target->take(kv::switch_promotion(statuses[i], copied_version))
+                         : stage->action == kReverse ? source->take(kv::reverse_step(own, its))
+                                                     : target->copy_from(*source).has_value();
     say(fmt::format("switch {} to {}: action {}", its.address, own.address,
                     static_cast<int>(stage->action)));
     return is_done;
@@ -389,7 +390,8 @@ class ClusterSchedule {
     for (const auto& [name, keyspace] : primary.catalog.keyspaces)
       kept[keyspace.origin] = keyspace.store->keys();
     for (const auto& [key, origin] : unsaved_)
-      require(deleted_.contains(origin) || kept[origin].contains(key), invariant, key);
+      require(deleted_.contains(origin) || lost_.contains(origin) || kept[origin].contains(key),
+              invariant, key);
   }
 
   // Runs the mirrors between all sites, and repeats an interrupted switch.
@@ -425,7 +427,7 @@ class ClusterSchedule {
     }
     for (Cluster& other : clusters_) {
       // A standby that has missed a switch and a deletion keeps the keyspace too.
-      if (&other != &*primary && (has_failed_over_ || clusters_.size() > 2))
+      if (&other != &*primary && (has_failed_over_ || clusters_.size() > 2 || !lost_.empty()))
         rejoin(*primary, other);
     }
     connect_all();
@@ -450,6 +452,7 @@ class ClusterSchedule {
   Cluster* heir_ = nullptr;
   std::map<std::string, std::string> unsaved_;  // acknowledged writes, with their keyspace's origin
   std::set<std::string> deleted_;               // by a client
+  std::set<std::string> lost_;
 };
 
 }  // namespace
