@@ -3,6 +3,7 @@
 Method: real clusters at their defaults.  whole_switch_test.py has the switches under load.
 """
 import json
+import time
 import urllib.request
 from pathlib import Path
 
@@ -10,7 +11,8 @@ from harness import Cluster, basic, equal, free_port, wait_for
 from harness.keyspaces import secure_alone
 from mirrors import (Mirror, as_root, await_copy, await_whole_copy, client, copy_once, create, keys, listed, mirror, ok,
                      refusal, request, rolled_back, status, turn_auth_on)
-from switch_test import crash_a_switch
+from switch_test import crash_a_switch, proxy
+from workload import in_background
 
 FAST_LOGINS = {"auth.hash_cost": 1}
 STANDBY = (409, "standby")
@@ -348,6 +350,23 @@ def test_a_killed_switch_is_finished_after_the_keyspaces_have_changed():
         with Mirror(east, west):
             await_whole_copy(west, east)
         equal(roles(west), {"default": "primary", "new": "primary", "orders": "primary"})
+
+
+def test_a_switch_stops_a_catalog_that_always_changes():
+    def create_one(number):
+        request(east[0], "POST", "/keyspaces", {"name": f"new{number}"})
+        request(east[0], "DELETE", f"/keyspaces/new{number - 3}")
+
+    def delay(*point):
+        time.sleep(0.1)
+        return False
+
+    with Cluster() as east, Cluster() as west, Mirror(east, west):
+        create_with_key(east, "orders")
+        await_whole_copy(east, west)
+        with in_background(create_one), proxy(west[0], delay) as target:
+            mirror("switch", east, target)
+        equal(roles(west), dict.fromkeys(listed(east), "primary"))
 
 
 def test_a_mirror_without_a_login_closes_all_keyspaces():

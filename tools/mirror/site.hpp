@@ -27,6 +27,7 @@ class Site {
   // Has the status of each keyspace that read() has reached.
   const kv::Site& view();
   kv::Strings names() const;
+  uint64_t listed_version() const { return view_.catalog_version; }
 
   // Reads the statuses of these keyspaces at once, also after a failure.  `source` is the site from
   // which changes may be copied to them.

@@ -1,6 +1,7 @@
 #include "mirror/switchover.hpp"
 
 #include <algorithm>
+#include <deque>
 #include <map>
 #include <thread>
 
@@ -19,6 +20,7 @@ namespace {
 constexpr int kCatchUpRounds = 2;
 constexpr std::chrono::milliseconds kFirstCopyPause{50};
 constexpr std::chrono::seconds kCatchUpInterval{3};
+constexpr size_t kCatalogChangesMax = 3;
 
 Failure check_switch(const Side& from, const Side& to) {
   const kv::MirrorStatus& source = from.status();
@@ -102,12 +104,21 @@ class Switch {
   };
 
   bool has_moved() const { return to_.has_left(from_, kv::Promotion::kSwitch); }
+  bool is_cluster() const { return sites_.from.is_cluster() && sites_.to.is_cluster(); }
+  // The status may be newer than the list from which the pairs were made.
+  uint64_t listed_version(const Site& site) const {
+    return is_cluster() ? site.listed_version() : site.home().status().catalog_version;
+  }
+  bool is_overtaken();
+  Failure stop_catalog();
   Failure attempt();
   Failure check(Side& from, Side& to);
   Failure pair_keyspaces();
+  Failure check_keyspaces();
   Failure await_first_copies(const kv::Strings& names) const;
   Failure take_stages();
   Failure take(kv::SwitchStage::Action action, const Pair& pair);
+  Failure demote(const Pair& pair, uint64_t catalog_version);
 
   Sites& sites_;
   Side &from_, &to_;
@@ -115,6 +126,7 @@ class Switch {
   const Clock::time_point deadline_ = Clock::now() + patience_;
   const Log& log_;
   std::vector<Pair> pairs_;
+  std::deque<kv::Site> listings_;  // the latest versions of the source's catalog
   std::mutex mutex_;
   std::map<std::string, std::optional<Clock::time_point>> caught_up_;  // by the source's cluster id
 };
@@ -123,18 +135,45 @@ Failure Switch::run() {
   for (;;) {
     Failure failed = attempt();
     if (!failed) return failed;
+    const bool is_late = Clock::now() >= deadline_;
     if (failed->code == "mirror_changed") {
-      if (Clock::now() < deadline_ || !from_.status().is_primary() || pairs_.size() <= 1) continue;
-      return refusal("the keyspaces of the source keep changing: try again when they do not");
-    }
-    if (failed->code == "waiting" && Clock::now() < deadline_) {
+      if (is_late && from_.status().is_primary() && !sites_.from.names().empty())
+        return refusal("the keyspaces of the source keep changing: try again when they do not");
+    } else if (failed->code == "waiting" && !is_late) {
       std::this_thread::sleep_for(kFirstCopyPause);
-      continue;
-    }
-    // A client or the mirror may have deleted a keyspace meanwhile.
-    if (pairs_.empty() || Clock::now() >= deadline_ ||
-        !(is_outdated(sites_.to) || is_outdated(sites_.from)))
+    } else if (pairs_.empty() || is_late || !(is_outdated(sites_.to) || is_outdated(sites_.from))) {
+      // Otherwise a client or the mirror may have deleted a keyspace meanwhile.
       return failed;
+    }
+    if (is_overtaken() && (failed = stop_catalog())) return failed;
+  }
+}
+
+// Returns true if only the newest keyspaces are unchecked, but there are always new ones.
+bool Switch::is_overtaken() {
+  const kv::Site& listed = sites_.from.view();
+  if (!is_cluster() || !listed.home.is_primary() || !to_.status().is_whole ||
+      !to_.status().has_running_mirror())
+    return false;
+  if (listings_.empty() || listings_.back().catalog_version != listed.catalog_version)
+    listings_.push_back(listed);
+  if (listings_.size() <= kCatalogChangesMax) return false;
+  const kv::Site oldest = std::move(listings_.front());
+  listings_.pop_front();
+  return caught_up_[listed.home.cluster_id] &&
+         std::ranges::all_of(listed.keyspaces, [&](const kv::SiteKeyspace& keyspace) {
+           return oldest.partner_of(keyspace) == nullptr || caught_up_[keyspace.cluster_id];
+         });
+}
+
+// Demotes `default`, so that the next attempt finds the final catalog.
+Failure Switch::stop_catalog() {
+  for (;;) {
+    Failure failed = from_.refresh();
+    if (failed || !from_.status().is_primary()) return failed;
+    failed = demote({"", from_, to_}, from_.status().catalog_version);
+    if (!failed || failed->code != "mirror_changed") return failed;
+    if (Clock::now() >= deadline_) return std::nullopt;
   }
 }
 
@@ -147,15 +186,14 @@ Failure Switch::attempt() {
     if (failed || (failed = refresh_both(to_, from_))) return failed;
     return finish_etcd_switch(from_, to_);
   }
-  const bool is_cluster = sites_.from.is_cluster() && sites_.to.is_cluster();
   Failure failed;
-  if (!is_cluster && from_.status().is_primary() && to_.follows(from_)) {
+  if (!is_cluster() && from_.status().is_primary() && to_.follows(from_)) {
     failed = check_separable(from_, to_);
     if (!failed) failed = catch_up_users(from_, to_);
   }
   if (failed || (failed = check(from_, to_))) return failed;
   pairs_.push_back({"", from_, to_});
-  if (is_cluster && (failed = pair_keyspaces())) return failed;
+  if (is_cluster() && (failed = pair_keyspaces())) return failed;
   return take_stages();
 }
 
@@ -204,15 +242,23 @@ Failure Switch::pair_keyspaces() {
     if (failed && failed->code == "own_keyspaces" && !to_.status().is_whole &&
         source.names().empty())
       return std::nullopt;
-    if (failed || (failed = target.refresh())) return failed;
+    if (failed && failed->code != "mirror_changed") return failed;
+    if (Failure unread = target.refresh()) return unread;
     for (const kv::SiteKeyspace& copy : target.view().keyspaces) {
-      if (source.view().partner_of(copy) == nullptr) return roles_changed();
+      if (source.view().partner_of(copy) == nullptr) failed = roles_changed();
     }
   } else if (!to_.status().is_whole) {
     if (source.names().empty()) return std::nullopt;
     return refusal("only 'default' has switched: pass --keyspace for " +
                    keyspaces_text(source.names()));
   }
+  // The next attempt is quicker if this one has checked what it can.
+  const Failure unchecked = check_keyspaces();
+  return failed ? failed : unchecked;
+}
+
+Failure Switch::check_keyspaces() {
+  Site &source = sites_.from, &target = sites_.to;
   kv::Strings paired, incomplete;
   for (const kv::SiteKeyspace& keyspace : source.view().keyspaces) {
     // After the promotion, the new primary may have deleted it.
@@ -222,20 +268,22 @@ Failure Switch::pair_keyspaces() {
       incomplete.push_back(keyspace.name);
     }
   }
-  if ((failed = target.read(paired, &source)) || (failed = source.read(paired, &target)))
-    return failed;
+  Failure unread = target.read(paired, &source);
+  if (Failure failed = source.read(paired, &target); !unread) unread = failed;
+  const kv::Site &listed = source.view(), &copied = target.view();
   std::erase_if(paired, [&](const std::string& name) {
-    const kv::MirrorSide &its = source.side(name).status(), &copy = target.side(name).status();
-    if (copy.role == kv::MirrorRole::kCopying) incomplete.push_back(name);
+    const auto &its = listed.find(name)->status, &copy = copied.find(name)->status;
+    if (!its || !copy) return true;
+    if (copy->role == kv::MirrorRole::kCopying) incomplete.push_back(name);
     // The new primary has created it.
-    return copy.role == kv::MirrorRole::kCopying ||
-           (has_moved() && copy.is_primary() && its.follows());
+    return copy->role == kv::MirrorRole::kCopying ||
+           (has_moved() && copy->is_primary() && its->follows());
   });
   for (const std::string& name : paired)
     pairs_.push_back({name, source.side(name), target.side(name)});
-  failed =
+  const Failure failed =
       in_parallel(paired, [&](size_t i) { return check(pairs_[i + 1].from, pairs_[i + 1].to); });
-  return failed ? failed : await_first_copies(incomplete);
+  return unread ? unread : failed ? failed : await_first_copies(incomplete);
 }
 
 Failure Switch::take_stages() {
@@ -260,12 +308,8 @@ Failure Switch::take_stages() {
 Failure Switch::take(kv::SwitchStage::Action action, const Pair& pair) {
   using enum kv::SwitchStage::Action;
   const auto& [name, from, to] = pair;
-  if (action == kPromote) {
-    const uint64_t listed = name.empty() && sites_.to.is_cluster()
-                                ? sites_.to.view().catalog_version
-                                : to.status().catalog_version;
-    return to.take(kv::switch_promotion({from.status(), to.status()}, listed));
-  }
+  if (action == kPromote)
+    return to.take(kv::switch_promotion({from.status(), to.status()}, listed_version(sites_.to)));
   if (action == kReverse) return from.take(kv::reverse_step(to.status(), from.status()));
   if (action != kDemote) {
     const Failure failed = action == kDrain
@@ -273,10 +317,13 @@ Failure Switch::take(kv::SwitchStage::Action action, const Pair& pair) {
                                : await_users(to.cluster(), to_.status().rules_revision);
     return failed ? failed : to.refresh();
   }
+  return demote(pair, listed_version(sites_.from));
+}
+
+Failure Switch::demote(const Pair& pair, uint64_t catalog_version) {
+  const auto& [name, from, to] = pair;
   kv::DemoteStep step = kv::demote_step(to.status(), from.status());
-  // The status may be newer than the list from which the pairs were made.
-  if (step.is_whole && sites_.from.is_cluster())
-    step.catalog_version = sites_.from.view().catalog_version;
+  if (step.is_whole) step.catalog_version = catalog_version;
   if (Failure failed = from.take(step)) return failed;
   // The status is newer than the step, and its handover must be that of this switch.
   if (from.status().role != kv::MirrorRole::kDemoted || !from.has_peer(to)) return roles_changed();
