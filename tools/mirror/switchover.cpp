@@ -136,13 +136,16 @@ Failure Switch::run() {
     Failure failed = attempt();
     if (!failed) return failed;
     const bool is_late = Clock::now() >= deadline_;
+    // The nodes learn of a creation or a deletion one after another.
+    const bool is_unsettled =
+        failed->code == "keyspace_not_found" && !pairs_.empty() && is_cluster();
     if (failed->code == "mirror_changed") {
       if (is_late && from_.status().is_primary() && !sites_.from.names().empty())
         return refusal("the keyspaces of the source keep changing: try again when they do not");
-    } else if (failed->code == "waiting" && !is_late) {
+    } else if ((failed->code == "waiting" || is_unsettled) && !is_late) {
       std::this_thread::sleep_for(kFirstCopyPause);
     } else if (pairs_.empty() || is_late || !(is_outdated(sites_.to) || is_outdated(sites_.from))) {
-      // Otherwise a client or the mirror may have deleted a keyspace meanwhile.
+      // A deletion also causes other errors, but then a catalog has changed.
       return failed;
     }
     if (is_overtaken() && (failed = stop_catalog())) return failed;

@@ -10,6 +10,7 @@
 #include <fmt/format.h>
 
 #include "base/codec.hpp"
+#include "kv/mirror/sites.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -20,6 +21,7 @@ constexpr uint8_t kCatalogFormatWithDeletions = 3;
 constexpr uint8_t kCatalogFormatWithWantedReplicas = 4;
 constexpr uint8_t kCatalogFormatWithOrigins = 5;
 constexpr size_t kClusterLabelBytesMax = 64;
+constexpr size_t kDeletionsMax = 256;
 enum KeyspaceFlags : uint8_t {
   kIsRestored = 1,
   kStaysEmpty = 2,
@@ -274,6 +276,13 @@ size_t Catalog::replicas_on(raft::NodeId node) const {
       count += static_cast<size_t>(std::ranges::count(keyspace.replicas, node, &ReplicaInfo::node));
   }
   return count;
+}
+
+void Catalog::record_deletion(const std::string& name) {
+  const Keyspace* keyspace = find(name);
+  if (keyspace == nullptr) return;
+  if (deletions.size() >= kDeletionsMax) deletions.erase(deletions.begin());
+  deletions.push_back(kv::deletion_mark(name, cluster_id_text(keyspace->cluster)));
 }
 
 bool is_cluster_label(const std::string& text) {

@@ -93,6 +93,9 @@ struct Catalog {
   // The latest deletions that standbys must repeat, the oldest first.  See kv::deletion_mark().
   std::vector<uint32_t> deletions;
 
+  // Adds the keyspace to `deletions`, if there is one of this name.
+  void record_deletion(const std::string& name);
+
   // CORRUPT for anything malformed.  A record of version 0 gives an empty catalog.
   static Result<std::shared_ptr<const Catalog>> decode(const kv::CatalogRecord& record);
   // Returns the content of the record.

@@ -7,7 +7,6 @@
 #include <fmt/format.h>
 
 #include "base/assert.hpp"
-#include "kv/mirror/sites.hpp"
 #include "raft/detail/random.hpp"
 
 namespace kvstore::node {
@@ -207,16 +206,6 @@ Status Placement::remove(const std::string& name) {
   const auto has_name = [&](const Keyspace& keyspace) { return keyspace.name == name; };
   std::erase_if(catalog_.predecessors, has_name);
   return std::erase_if(catalog_.keyspaces, has_name) != 0 ? Status() : keyspace_not_found(name);
-}
-
-Status Placement::remove_with_copies(const std::string& name) {
-  constexpr size_t kDeletionsMax = 256;
-  if (const Keyspace* keyspace = catalog_.find(name); keyspace != nullptr && remembers_) {
-    std::vector<uint32_t>& marks = catalog_.deletions;
-    if (marks.size() >= kDeletionsMax) marks.erase(marks.begin());
-    marks.push_back(kv::deletion_mark(name, cluster_id_text(keyspace->cluster)));
-  }
-  return remove(name);
 }
 
 Status Placement::move(const std::string& name, const std::string& from, const std::string& to) {

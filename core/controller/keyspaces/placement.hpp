@@ -83,7 +83,10 @@ class Placement {
   void change_id(raft::NodeId former, const Host& node);
 
   // As remove(), but the standbys delete their copies too.
-  Status remove_with_copies(const std::string& name);
+  Status remove_with_copies(const std::string& name) {
+    if (remembers_) catalog_.record_deletion(name);
+    return remove(name);
+  }
 
   // Returns the keyspace for a change of its settings.
   Result<Keyspace*> find(const std::string& name);
