@@ -1,7 +1,6 @@
 #include "mirror/switchover.hpp"
 
 #include <algorithm>
-#include <deque>
 #include <map>
 #include <thread>
 
@@ -20,7 +19,7 @@ namespace {
 constexpr int kCatchUpRounds = 2;
 constexpr std::chrono::milliseconds kFirstCopyPause{50};
 constexpr std::chrono::seconds kCatchUpInterval{3};
-constexpr size_t kCatalogChangesMax = 3;
+constexpr std::chrono::seconds kOvertakenAfter{5};
 
 Failure check_switch(const Side& from, const Side& to) {
   const kv::MirrorStatus& source = from.status();
@@ -102,6 +101,10 @@ class Switch {
     std::string name;  // empty for the first one
     Side &from, &to;
   };
+  struct Listing {
+    kv::Site site;
+    Clock::time_point time;
+  };
 
   bool has_moved() const { return to_.has_left(from_, kv::Promotion::kSwitch); }
   bool is_cluster() const { return sites_.from.is_cluster() && sites_.to.is_cluster(); }
@@ -123,18 +126,20 @@ class Switch {
   Sites& sites_;
   Side &from_, &to_;
   const std::chrono::milliseconds patience_;
-  const Clock::time_point deadline_ = Clock::now() + patience_;
+  Clock::time_point deadline_;
   const Log& log_;
   std::vector<Pair> pairs_;
-  std::deque<kv::Site> listings_;  // the latest versions of the source's catalog
+  std::optional<Listing> listing_;  // of the source, after an earlier attempt
   std::mutex mutex_;
   std::map<std::string, std::optional<Clock::time_point>> caught_up_;  // by the source's cluster id
 };
 
 Failure Switch::run() {
-  for (;;) {
+  for (bool is_first = true;; is_first = false) {
     Failure failed = attempt();
     if (!failed) return failed;
+    // The first attempt has the slow checks, which must not use up the time for the others.
+    if (is_first) deadline_ = Clock::now() + patience_;
     const bool is_late = Clock::now() >= deadline_;
     // The nodes learn of a creation or a deletion one after another.
     const bool is_unsettled =
@@ -158,25 +163,25 @@ bool Switch::is_overtaken() {
   if (!is_cluster() || !listed.home.is_primary() || !to_.status().is_whole ||
       !to_.status().has_running_mirror())
     return false;
-  if (listings_.empty() || listings_.back().catalog_version != listed.catalog_version)
-    listings_.push_back(listed);
-  if (listings_.size() <= kCatalogChangesMax) return false;
-  const kv::Site oldest = std::move(listings_.front());
-  listings_.pop_front();
-  return caught_up_[listed.home.cluster_id] &&
+  if (listing_ && (Clock::now() < listing_->time + kOvertakenAfter ||
+                   listing_->site.catalog_version == listed.catalog_version))
+    return false;
+  const std::optional<Listing> earlier = std::exchange(listing_, Listing{listed, Clock::now()});
+  return earlier && caught_up_[listed.home.cluster_id] &&
          std::ranges::all_of(listed.keyspaces, [&](const kv::SiteKeyspace& keyspace) {
-           return oldest.partner_of(keyspace) == nullptr || caught_up_[keyspace.cluster_id];
+           return earlier->site.partner_of(keyspace) == nullptr || caught_up_[keyspace.cluster_id];
          });
 }
 
 // Demotes `default`, so that the next attempt finds the final catalog.
 Failure Switch::stop_catalog() {
+  deadline_ = Clock::now() + patience_;
   for (;;) {
     Failure failed = from_.refresh();
     if (failed || !from_.status().is_primary()) return failed;
     failed = demote({"", from_, to_}, from_.status().catalog_version);
     if (!failed || failed->code != "mirror_changed") return failed;
-    if (Clock::now() >= deadline_) return std::nullopt;
+    if (Clock::now() >= deadline_) return failed;
   }
 }
 
