@@ -352,6 +352,17 @@ def test_a_killed_switch_is_finished_after_the_keyspaces_have_changed():
         equal(roles(west), {"default": "primary", "new": "primary", "orders": "primary"})
 
 
+def test_a_switch_with_other_addresses_does_not_fight_the_mirror():
+    with Cluster() as east, Cluster() as west, Mirror(east, west):
+        create_with_key(east, "orders")
+        await_whole_copy(east, west)
+        verbs = []
+        with (proxy(east[0], lambda *point: False) as source,
+              proxy(west[0], lambda verb, when: verbs.append(verb)) as target):
+            mirror("switch", source, target)
+        assert "follow" not in verbs, verbs
+
+
 def test_a_switch_stops_a_catalog_that_always_changes():
     def create_one(number):
         request(east[0], "POST", "/keyspaces", {"name": f"new{number}"})

@@ -55,7 +55,10 @@ Failure check_switch(const Side& from, const Side& to) {
 Failure prepare(Side& from, Side& to) {
   Failure failed = check_permission(to);
   if (!failed) failed = check_permission(from);
-  if (const auto step = kv::update_step(from.status(), to.status()); step && !failed)
+  // A running mirror would put its own address back, and that would interrupt the copy below.
+  kv::MirrorSide source = from.status();
+  source.address = to.status().peer.address;
+  if (const auto step = kv::update_step(source, to.status()); step && !failed)
     failed = to.take(*step);
   for (int round = 0; round < kCatchUpRounds && !failed; round++)
     failed = catch_up(from.source(), to);
