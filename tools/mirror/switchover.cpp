@@ -20,6 +20,7 @@ constexpr int kCatchUpRounds = 2;
 constexpr std::chrono::milliseconds kFirstCopyPause{50};
 constexpr std::chrono::seconds kCatchUpInterval{3};
 constexpr std::chrono::seconds kOvertakenAfter{5};
+constexpr uint64_t kMirrorRestartMs = 20'000;
 
 Failure check_switch(const Side& from, const Side& to) {
   const kv::MirrorStatus& source = from.status();
@@ -225,7 +226,10 @@ Failure Switch::check(Side& from, Side& to) {
 
 Failure Switch::await_first_copies(const kv::Strings& names) const {
   if (names.empty()) return std::nullopt;
-  const bool has_mirror = to_.status().is_whole && to_.status().has_running_mirror();
+  const kv::MirrorSide& standby = to_.status();
+  // After a crash, the next mirror begins only once the previous one has been silent.
+  const bool has_mirror = standby.is_whole && !standby.report.mirror.empty() &&
+                          standby.report_age_ms < kMirrorRestartMs;
   const std::string lack =
       fmt::format("{} has no complete copy of {}", to_.address(), keyspaces_text(names));
   if (has_mirror) return waiting(lack + " yet: see 'mirror status'");
