@@ -282,7 +282,7 @@ void Catalog::record_deletion(const std::string& name) {
   const Keyspace* keyspace = find(name);
   if (keyspace == nullptr) return;
   if (deletions.size() >= kDeletionsMax) deletions.erase(deletions.begin());
-  deletions.push_back(kv::deletion_mark(name, cluster_id_text(keyspace->cluster)));
+  deletions.push_back(kv::deletion_mark(name, wire::cluster_id_text(keyspace->cluster)));
 }
 
 bool is_cluster_label(const std::string& text) {
