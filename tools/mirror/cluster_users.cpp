@@ -28,7 +28,7 @@ Failure copy_rules(Side& source, Side& target, Cluster& keyspace) {
   return await_users(keyspace, target.status().rules_revision);
 }
 
-// Unless it `is_required`, a `default` without a mirror from this source is no error.
+// Unless it `is_required`, a `default` without a mirror from this source is not an error.
 Failure copy_cluster_users(const SideOptions& from, const SideOptions& to, Cluster& keyspace,
                            bool is_required, const client::CancelToken& cancel) {
   client::Result<Side> target = Side::open(to, cancel);

@@ -111,7 +111,7 @@ client::Result<std::string> turn_auth_on(Side& standby, const EtcdContext& conte
   return login;
 }
 
-// Returns true if the keyspace has turned auth on by itself.  Otherwise its copy follows `default`.
+// Returns true if the keyspace has auth on, unlike `default`, which its copy otherwise follows.
 bool is_secured_alone(SideOptions keyspace) {
   keyspace.client.keyspace = "default";
   keyspace.client.cluster.clear();

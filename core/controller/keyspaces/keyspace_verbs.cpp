@@ -42,7 +42,7 @@ Status check_deletable(const Context& ctx, const Keyspace& keyspace, const Surve
   return role_of(ctx).check_catalog_writable();
 }
 
-// A standby that gives up its copy must not take those further down a chain with it.
+// Deleting the copy on a standby must not delete those further down a chain.
 Status remove_for_client(const Context& ctx, Placement* placement, const std::string& name) {
   return role_of(ctx).check_catalog_writable().ok() ? placement->remove_with_copies(name)
                                                     : placement->remove(name);

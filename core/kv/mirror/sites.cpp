@@ -15,7 +15,7 @@ bool can_adopt(const SiteKeyspace& original, const SiteKeyspace& copy) {
          copy.status->peer.prefixes.empty();
 }
 
-// After a failover or a start from old disks, the source also lacks keyspaces that nobody deleted.
+// After a failover or a start from old disks, the source also lacks undeleted keyspaces.
 bool is_copy_of_deleted(const Site& source, const SiteKeyspace& copy) {
   const uint32_t mark = deletion_mark(copy.name, copy.status->peer.id);
   return !copy.status->report.has_diverged && std::ranges::count(source.deletions, mark) != 0;

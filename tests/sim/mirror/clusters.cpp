@@ -421,7 +421,7 @@ class ClusterSchedule {
     if (has_failed_over_) {
       while (promotion_step(*primary) && result_.good()) {
       }
-      // The operator gives up the keyspaces whose source is not the old primary any more.
+      // The operator deletes the keyspaces whose source is not the old primary any more.
       for (const std::string& name : kv::unready_keyspaces(primary->view(), Promotion::kFailover))
         primary->catalog.keyspaces.erase(name);
     }

@@ -115,7 +115,7 @@ TEST_CASE_FIXTURE(Pair, "a store with data follows only by force, and keeps its 
   }
 }
 
-TEST_CASE_FIXTURE(Pair, "an unfinished copy gives up its own rules only by force") {
+TEST_CASE_FIXTURE(Pair, "an unfinished copy discards its own rules only by force") {
   MirrorPeer with_own_rules = some_peer();
   with_own_rules.own_rules = true;
   Site target;
