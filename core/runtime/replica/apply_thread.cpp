@@ -28,11 +28,11 @@ uint64_t requested_compaction(const kv::LogEntry& e) {
 
 void complete(CommittedProposal* proposal, raft::LogId id, kv::CommandResult result,
               uint64_t apply_ns) {
-  if (result.code == Code::kIndeterminate) return proposal->fail_unknown(result.message);
   ProposalOutcome outcome;
   outcome.code = result.code;
   outcome.message = result.message;
   outcome.committed = result.code == Code::kOk ? Committed::kYes : Committed::kNo;
+  if (result.code == Code::kIndeterminate) outcome.committed = Committed::kUnknown;
   outcome.at = id;
   outcome.apply_ns = apply_ns;
   outcome.result = std::move(result);
