@@ -1,7 +1,7 @@
 #include "response.hpp"
 
 #include <algorithm>
-#include <ranges>
+#include <sstream>
 
 #include <kvstore/sdk/text/ascii.hpp>
 #include <kvstore/sdk/text/json.hpp>
@@ -100,13 +100,13 @@ ErrorResponse read_error_response(const HttpResponse& response, bool is_write) {
 }
 
 std::optional<std::vector<Endpoint>> hosts_elsewhere(const Exchange& exchange) {
-  auto words = std::views::split(exchange.response.header(kSiteField), ' ');
-  if (exchange.end != ExchangeEnd::kOtherCluster || words.empty() ||
-      std::string_view(words.front()) != "elsewhere")
-    return std::nullopt;
+  if (exchange.end != ExchangeEnd::kOtherCluster) return std::nullopt;
+  std::istringstream words{std::string(exchange.response.header(kSiteField))};
+  std::string word;
+  if (!(words >> word) || word != "elsewhere") return std::nullopt;
   std::vector<Endpoint> hosts;
-  for (const auto address : words | std::views::drop(1) | std::views::take(kHostsMax)) {
-    if (auto host = parse_endpoint(std::string_view(address))) hosts.push_back(std::move(*host));
+  while (hosts.size() < kHostsMax && words >> word) {
+    if (auto host = parse_endpoint(word)) hosts.push_back(std::move(*host));
   }
   return hosts;
 }

@@ -9,6 +9,7 @@ Failure make_whole(const Side& source, Side& standby) {
   const kv::MirrorSide& its = standby.status();
   kv::FollowStep step =
       kv::follow_step(source.status(), its, source.status().as_peer({}, its.peer.own_rules));
+  step.peer.address = its.peer.address;  // a running mirror would put its own back
   step.is_whole = true;
   return standby.take(step);
 }

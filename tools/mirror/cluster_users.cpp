@@ -63,8 +63,9 @@ UsersCopier users_copier(SideOptions source, SideOptions target, client::CancelT
 
 Failure catch_up_users(Side& source, Side& standby) {
   if (!has_cluster_root(source) || !has_cluster_root(standby)) return std::nullopt;
-  return copy_cluster_users(options_of_default(source), options_of_default(standby),
-                            standby.cluster(), /*is_required=*/false, {});
+  return copy_cluster_users(options_of_default(source.given_options()),
+                            options_of_default(standby.given_options()), standby.cluster(),
+                            /*is_required=*/false, {});
 }
 
 Failure await_users(Cluster& keyspace, uint64_t rules_revision) {
@@ -78,8 +79,7 @@ Failure await_users(Cluster& keyspace, uint64_t rules_revision) {
   return waiting("the standby's leader does not have the newest cluster users");
 }
 
-SideOptions options_of_default(const Side& side) {
-  SideOptions options = side.given_options();
+SideOptions options_of_default(SideOptions options) {
   options.client.keyspace = "default";
   options.client.cluster.clear();
   return options;

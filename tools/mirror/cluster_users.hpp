@@ -15,6 +15,6 @@ Failure catch_up_users(Side& source, Side& standby);
 Failure await_users(Cluster& keyspace, uint64_t rules_revision);
 
 // Returns the options for `default` in the cluster of this side.
-SideOptions options_of_default(const Side& side);
+SideOptions options_of_default(SideOptions options);
 
 }  // namespace kvstore::mirror

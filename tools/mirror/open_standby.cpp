@@ -7,6 +7,7 @@
 
 #include "etcd/auth.hpp"
 #include "etcd/snapshot_writer.hpp"
+#include "mirror/cluster_users.hpp"
 #include "mirror/etcd_context.hpp"
 #include "mirror/etcd_feed.hpp"
 #include "mirror/etcd_switch.hpp"
@@ -112,10 +113,8 @@ client::Result<std::string> turn_auth_on(Side& standby, const EtcdContext& conte
 }
 
 // Returns true if the keyspace has auth on, unlike `default`, which its copy otherwise follows.
-bool is_secured_alone(SideOptions keyspace) {
-  keyspace.client.keyspace = "default";
-  keyspace.client.cluster.clear();
-  const client::Result<Side> home = Side::open(std::move(keyspace));
+bool is_secured_alone(const SideOptions& keyspace) {
+  const client::Result<Side> home = Side::open(options_of_default(keyspace));
   return home && !home->status().auth_on;
 }
 

@@ -133,7 +133,7 @@ Failure Site::change(nlohmann::json request) {
 }
 
 client::Result<Site> open_cluster_of(const Side& side) {
-  SideOptions options = options_of_default(side);
+  SideOptions options = options_of_default(side.given_options());
   options.client.keyspace.clear();
   return Site::open(std::move(options));
 }

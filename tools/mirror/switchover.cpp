@@ -18,8 +18,11 @@ namespace {
 // Each round copies what arrived during the previous one, so that little is left for the pause.
 constexpr int kCatchUpRounds = 2;
 constexpr std::chrono::milliseconds kFirstCopyPause{50};
+// While the switch waits for some keyspaces, the others must not fall behind again.
 constexpr std::chrono::seconds kCatchUpInterval{3};
+// A catalog that changes faster than its copy is stopped after this time.
 constexpr std::chrono::seconds kOvertakenAfter{5};
+// After a crash, the next mirror begins only once the previous one has been silent.
 constexpr uint64_t kMirrorRestartMs = 20'000;
 
 Failure check_switch(const Side& from, const Side& to) {
@@ -227,7 +230,6 @@ Failure Switch::check(Side& from, Side& to) {
 Failure Switch::await_first_copies(const kv::Strings& names) const {
   if (names.empty()) return std::nullopt;
   const kv::MirrorSide& standby = to_.status();
-  // After a crash, the next mirror begins only once the previous one has been silent.
   const bool has_mirror = standby.is_whole && !standby.report.mirror.empty() &&
                           standby.report_age_ms < kMirrorRestartMs;
   const std::string lack =

@@ -1,7 +1,7 @@
 #include "kv/mirror/sites.hpp"
 
 #include <algorithm>
-#include <ranges>
+#include <sstream>
 
 #include "base/crc32c.hpp"
 #include "kv/mirror/roles.hpp"
@@ -125,8 +125,8 @@ PromoteStep switch_promotion(const SwitchPair& pair, uint64_t catalog_version) {
 
 Strings absent_keyspaces(const Site& site) {
   Strings names;
-  for (const auto part : std::views::split(site.home.report.missing, ',')) {
-    const std::string name(part.begin(), part.end());
+  std::istringstream missing(site.home.report.missing);
+  for (std::string name; std::getline(missing, name, ',');) {
     if (site.find(name) == nullptr) names.push_back(name);
   }
   return names;
