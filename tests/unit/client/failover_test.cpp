@@ -276,6 +276,17 @@ TEST_CASE("the value is sent whole again when a write is repeated") {
   CHECK(body == value);
 }
 
+TEST_CASE("a refused write is not sent again when its outcome would be unknown") {
+  ScriptedServer slow([](const SeenRequest&) {
+    std::this_thread::sleep_for(std::chrono::milliseconds(800));
+    return error_reply(503, "no_leader", true, "no");
+  });
+  ScriptedServer next([](const SeenRequest&) { return hung(); });
+  Client client = connect({slow.url(), next.url()}, 1000);
+  CHECK_FALSE(client.put("k", "v"));
+  CHECK(next.requests().empty());
+}
+
 TEST_CASE("without a leader for the whole timeout the error says so") {
   ScriptedServer server(
       [](const SeenRequest&) { return error_reply(503, "no_leader", true, "no"); });
