@@ -189,7 +189,7 @@ Result<Loader::Plugin*> Loader::load(const std::string& name) {
   plugin->manifest = *manifest;
   plugin->info = describe(path, **manifest);
   plugin::CallError load_error;
-  const kvs_host* host = services_->make(plugin->info.name, plugin->info.abi_major);
+  const kvs_host* host = services_->make(plugin->info.name);
   kvs_status status = plugin->manifest->load(host, load_error.raw());
   if (status != KVS_OK) {
     return plugin_error(plugin::to_code(status), path,

@@ -18,11 +18,6 @@ std::string version_text(uint16_t major, uint16_t minor) {
   return std::to_string(major) + '.' + std::to_string(minor);
 }
 
-// ABI 0.4 has the layout and the contract of 1.0.
-bool is_abi_compatible(const kvs_plugin_manifest& m) {
-  return m.abi_major == KVS_ABI_MAJOR || (m.abi_major == 0 && m.abi_minor == 4);
-}
-
 Status check_strings(const std::string& path, const kvs_plugin_manifest& m) {
   const std::pair<const char*, const char*> required[] = {
       {"id", m.id}, {"version", m.version}, {"summary", m.summary}, {"build", m.build}};
@@ -168,7 +163,7 @@ Status check_manifest(const std::string& path, const kvs_plugin_manifest* m) {
         "its manifest has " + std::to_string(m->struct_size) + " bytes, this host needs " +
             std::to_string(KVS_PLUGIN_MANIFEST_SIZE_1_0) + "; rebuild it with this host's headers");
   }
-  if (!is_abi_compatible(*m)) {
+  if (m->abi_major != KVS_ABI_MAJOR) {
     return plugin_error(
         Code::kIncompatible, path,
         "it was built for ABI " + version_text(m->abi_major, m->abi_minor) + ", this host has " +

@@ -67,14 +67,14 @@ bool Services::has_asked_for_tls(const kvs_host* host) {
   return static_cast<const Instance*>(host->ctx)->asked_for_tls;
 }
 
-const kvs_host* Services::make(const std::string& instance, uint16_t plugin_abi_major) {
+const kvs_host* Services::make(const std::string& instance) {
   auto made = std::make_unique<Instance>();
   made->owner = this;
   made->name = instance;
   kvs_host& h = made->host;
   h.struct_size = sizeof h;
-  h.abi_major = plugin_abi_major;
-  h.abi_minor = abi_minor_for(plugin_abi_major);
+  h.abi_major = KVS_ABI_MAJOR;
+  h.abi_minor = KVS_ABI_MINOR;
   h.ctx = made.get();
   h.name = "kvstore-server";
   h.version = version_.c_str();

@@ -33,8 +33,8 @@ class Services {
   Services& operator=(const Services&) = delete;
 
   // Returns a host table that logs under the module name `instance`, such as "storage-leveldb".
-  // The table is valid for the lifetime of this object.  `plugin_abi_major` is from the manifest.
-  const kvs_host* make(const std::string& instance, uint16_t plugin_abi_major = KVS_ABI_MAJOR);
+  // The table is valid for the lifetime of this object.
+  const kvs_host* make(const std::string& instance);
 
   // Offers the TLS extension, unless `table` is null.  Call it before make().
   void set_tls(const kvs_tls* table) { tls_ = table; }
@@ -50,12 +50,6 @@ class Services {
   std::mutex mutex_;  // guards instances_
   std::vector<std::unique_ptr<Instance>> instances_;
 };
-
-// The minor version that the host reports to a plugin of this major version.  A plugin for ABI 0.4
-// sees 0.4, because under the rules of that version it may refuse any other host.
-inline uint16_t abi_minor_for(uint16_t plugin_abi_major) {
-  return plugin_abi_major == 0 ? 4 : KVS_ABI_MINOR;
-}
 
 // Returns CLOCK_BOOTTIME in nanoseconds.  It is monotonic and includes time spent suspended.
 uint64_t boottime_ns();

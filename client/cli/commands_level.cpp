@@ -12,12 +12,6 @@ int run_level_status(const Options& options, client::Client& client, Io& io) {
   const auto status = client.status();
   if (!status) return fail(options, io, status.error());
   const Json document = sdk::parse_json<Json>(status->json);
-  if (!document.contains("feature_level_max")) {
-    return fail(options, io,
-                {client::ErrorKind::kRefused, "unsupported",
-                 "the version of " + status->node_id +
-                     " is too old to report this: ask an upgraded member"});
-  }
   if (options.format == Format::kJson) {
     Json levels;
     for (const char* name : {"feature_level", "feature_level_max", "feature_level_held_by"})
@@ -34,12 +28,7 @@ int run_level_status(const Options& options, client::Client& client, Io& io) {
 
 int run_level_raise(const Options& options, client::Client& client, Io& io) {
   const auto response = client.raise_feature_level();
-  if (!response) {
-    client::Error error = response.error();
-    if (error.http_status == 404 || error.http_status == 501)
-      error.message = "the server or its leader has an older version: upgrade all members first";
-    return fail(options, io, error);
-  }
+  if (!response) return fail(options, io, response.error());
   const Json document = sdk::parse_json<Json>(*response);
   if (!document.contains("feature_level")) {
     return fail(options, io,

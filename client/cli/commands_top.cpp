@@ -117,12 +117,7 @@ void print_top(const Json& report, size_t rows_max, Io& io) {
 
 client::Result<Json> read_report(const Options& options, client::Client& client) {
   const auto response = client.top_json(options.sort);
-  if (!response) {
-    client::Error error = response.error();
-    if (error.code == "unknown_route" || error.http_status == 501)
-      error.message = "the server or its leader has an older version: upgrade all members first";
-    return error;
-  }
+  if (!response) return response.error();
   Json report = sdk::parse_json<Json>(*response);
   if (report.contains("missing")) return report;
   return client::Error{client::ErrorKind::kRefused, "malformed_response",
@@ -176,7 +171,7 @@ int run_top(const Options& options, client::Client& client, Io& io) {
   print_top(report, options.rows, io);
   if (!report["missing"].empty())
     io.err << "warning: the figures lack " << field_text(report, "missing")
-           << ": unreachable, or an older version\n";
+           << ": no response\n";
   return error ? fail(options, io, *error) : kExitDone;
 }
 

@@ -1,10 +1,8 @@
 #include "credentials.hpp"
 
-#include <algorithm>
 #include <cerrno>
 #include <csignal>
 #include <cstdlib>
-#include <filesystem>
 #include <fstream>
 
 #include <kvstore/sdk/text/secret.hpp>
@@ -46,8 +44,7 @@ bool is_local(const std::string& command) {
 
 // Returns the secret from the flag's file, from $NAME_FILE or from $NAME; "" if none is set.
 client::Result<std::string> find_secret(std::string file, const std::string& name, Io& io,
-                                        std::string* source,
-                                        std::vector<std::string>* misread = nullptr) {
+                                        std::string* source) {
   if (file.empty()) {
     std::vector<std::string> warnings;
     const auto path = host::resolve_path(variable((name + "_FILE").c_str()), &warnings);
@@ -57,32 +54,13 @@ client::Result<std::string> find_secret(std::string file, const std::string& nam
     file = *path;
   }
   *source = file == "-" || file == "/dev/stdin" ? "" : file;
-  if (!file.empty()) return read_secret(file, io, misread);
-  const std::string secret = variable(name.c_str());
-  if (misread != nullptr && secret.ends_with('\r')) *misread = {secret};
-  return without_final_cr(secret);
-}
-
-// Returns what older versions took for the password in `text`, where that differs from `password`.
-// The client kept a byte-order mark, and took a line of blanks.  The server also kept all line ends
-// but the last.
-std::vector<std::string> misread_passwords(std::string text, const std::string& password) {
-  std::vector<std::string> found;
-  std::string unused;
-  const std::string before = text.substr(0, text.find(password));
-  const std::string line(sdk::parse_secret(before, &unused).value_or(password));
-  if (line != password) found.push_back(line);
-  if (text.starts_with(sdk::kByteOrderMark))
-    found.push_back(std::string(sdk::kByteOrderMark) + line);
-  if (text.ends_with('\n')) text.resize(text.size() - (text.ends_with("\r\n") ? 2 : 1));
-  if (text != password && std::ranges::count(found, text) == 0) found.push_back(std::move(text));
-  return found;
+  if (!file.empty()) return read_secret(file, io);
+  return without_final_cr(variable(name.c_str()));
 }
 
 }  // namespace
 
-client::Result<std::string> read_secret(const std::string& path, Io& io,
-                                        std::vector<std::string>* misread) {
+client::Result<std::string> read_secret(const std::string& path, Io& io) {
   errno = 0;
   std::ifstream file;
   if (path != "-") file.open(path, std::ios::binary);
@@ -103,17 +81,7 @@ client::Result<std::string> read_secret(const std::string& path, Io& io,
   if (in.bad()) return secret_error(file_error(name));
   const auto line = sdk::parse_secret(text, &problem);
   if (!line) return secret_error(name + " " + problem);
-  std::string secret(*line);
-  if (misread == nullptr) return secret;
-  // A pipe may stay open, so look for blank lines only in a file.
-  std::error_code ignored;
-  if (path != "-" && std::filesystem::is_regular_file(path, ignored)) {
-    while (text.size() < kSecretBytesMax && (in.peek() == '\r' || in.peek() == '\n')) {
-      text += static_cast<char>(in.get());
-    }
-  }
-  *misread = misread_passwords(std::move(text), secret);
-  return secret;
+  return std::string(*line);
 }
 
 client::Result<std::string> prompt_secret(const std::string& prompt, const std::string& remedy) {
@@ -160,8 +128,7 @@ std::optional<client::Error> load_credentials(Options* options, Io& io) {
     if (wants_password) return secret_error("no user is given: pass --user or set KVSTORE_USER");
     return std::nullopt;
   }
-  auto password = find_secret(security.password_file, "KVSTORE_PASSWORD", io, &security.secret_file,
-                              &security.misread_passwords);
+  auto password = find_secret(security.password_file, "KVSTORE_PASSWORD", io, &security.secret_file);
   if (password && password->empty()) {
     password = prompt_secret("Password of " + escape(security.user) + ": ",
                              "pass --password-file or set KVSTORE_PASSWORD");
@@ -169,25 +136,6 @@ std::optional<client::Error> load_credentials(Options* options, Io& io) {
   if (!password) return password.error();
   security.password = std::move(*password);
   return std::nullopt;
-}
-
-client::Result<client::Client> create_client(Options* options, Io& io) {
-  SecurityOptions& security = options->security;
-  auto first = client::Client::create(options->client_options());
-  if (!first || security.misread_passwords.empty()) return first;
-  const auto token = first->token();
-  if (token || token.error().code != "login_failed") return first;
-  security.secret_file.clear();
-  for (const std::string& password : security.misread_passwords) {
-    security.password = password;
-    auto other = client::Client::create(options->client_options());
-    if (!other || !other->token()) continue;
-    io.err << "kvstore-client: the stored password includes a byte-order mark, a blank line or a "
-              "line end of its file.  Set it again with 'user passwd "
-           << escape(security.user) << "'.\n";
-    return other;
-  }
-  return token.error();
 }
 
 }  // namespace kvstore::cli

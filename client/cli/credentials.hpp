@@ -2,7 +2,6 @@
 #pragma once
 
 #include <string>
-#include <vector>
 
 #include <kvstore/client/result.hpp>
 
@@ -14,13 +13,8 @@ namespace kvstore::cli {
 // server are left alone.  Returns the error, if any.
 std::optional<client::Error> load_credentials(Options* options, Io& io);
 
-// Creates the client.  If its password is refused, tries SecurityOptions::misread_passwords.
-client::Result<client::Client> create_client(Options* options, Io& io);
-
-// Returns the secret in a file, or in standard input if `path` is "-".  `misread` receives the
-// other passwords that older versions may have stored from the same file.
-client::Result<std::string> read_secret(const std::string& path, Io& io,
-                                        std::vector<std::string>* misread = nullptr);
+// Returns the secret in a file, or in standard input if `path` is "-".
+client::Result<std::string> read_secret(const std::string& path, Io& io);
 
 // Asks on the terminal, without echo.  Without a terminal, fails with `remedy` in the message.
 client::Result<std::string> prompt_secret(const std::string& prompt, const std::string& remedy);

@@ -13,11 +13,7 @@ namespace kvstore::cli {
 // Returns the cause and the remedy, or "".  The problems of `default` are those of its members.
 inline std::string problem_of(const client::Keyspace& keyspace) {
   const Json problem = sdk::parse_json<Json>(keyspace.json)["problem"];
-  if (problem.is_string()) return problem.get<std::string>();
-  if (keyspace.name == "default" || keyspace.status == "ok" || keyspace.status == "moving")
-    return "";
-  // A leader of an earlier release gives only the status.
-  return "'" + keyspace.name + "' is " + keyspace.status;
+  return problem.is_string() ? problem.get<std::string>() : "";
 }
 
 inline bool is_move_blocked(const client::Keyspace& keyspace) {

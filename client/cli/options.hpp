@@ -35,7 +35,6 @@ struct SecurityOptions {
   client::TlsOptions tls;
   std::string password, token;
   std::string secret_file;                     // has the password or the token, and may change
-  std::vector<std::string> misread_passwords;  // see read_secret()
 };
 
 // Options of the commands user, role and key.

@@ -155,7 +155,7 @@ int run(int argc, const char* const* argv, Io& io) {
   if (const int* code = std::get_if<int>(&parsed)) return *code;
   Options& options = std::get<Options>(parsed);
   if (const auto error = load_credentials(&options, io)) return fail(options, io, *error);
-  auto client = create_client(&options, io);
+  auto client = client::Client::create(options.client_options());
   if (!client) return fail(options, io, client.error());
   const int code = options.handler(options, *client, io);
   io.out.flush();

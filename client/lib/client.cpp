@@ -296,10 +296,7 @@ Result<HistoryResult> Client::history(const KeyRange& range, const HistoryOption
 }
 
 Result<WatchEnd> Client::watch(const WatchOptions& given, const ChangeSink& sink) {
-  const WatchOptions defaults;
   WatchOptions options = given;
-  if (given.patience != defaults.patience) options.reconnect_timeout = given.patience;
-  if (given.silence != defaults.silence) options.idle_timeout = given.silence;
   // Call the caller's own object, which may have state.
   if (given.on_progress) options.on_progress = std::cref(given.on_progress);
   if (!options.key.empty() && !options.prefix.empty()) {

@@ -172,21 +172,11 @@ Result<Moves> Client::move_replica(const std::string& keyspace, const std::strin
 Result<Recovery> Client::recover_keyspace(const std::string& name, const RecoveryOptions& options) {
   Json request = {{"name", name}, {"force", options.force}, {"dry_run", options.dry_run}};
   if (!options.from.empty()) request["from"] = options.from;
-  const bool restores = !options.restore_on.empty();
-  if (restores) request["restore_on"] = options.restore_on;
-  // Over gRPC, an older node ignores that field, and would copy a survivor instead.
-  if (restores && !options.dry_run) {
-    RecoveryOptions trial = options;
-    trial.dry_run = true;
-    if (Result<Recovery> plan = recover_keyspace(name, trial); !plan) return plan;
-  }
+  if (!options.restore_on.empty()) request["restore_on"] = options.restore_on;
   const auto response =
       impl_->run_json(write_call("POST", kApi + "/cluster/recover-keyspace"), request);
   const Result<Json> document = document_with("survivors", response);
   if (!document) return document.error();
-  if (restores && !survivors_in(*document).empty())
-    return Error{ErrorKind::kRefused, "unsupported",
-                 "this node is too old to recover from a backup"};
   return Recovery{get_string(*document, "from"), survivors_in(*document),
                   names_in(*document, "nodes"), get_number(*document, "replicas_before"),
                   response->http.body};

@@ -84,10 +84,6 @@ Result<DeleteRangeResult> Client::delete_range(const KeyRange& range,
   const std::string target =
       kApi + "/kv?" + range_query(range) + "&limit=" + std::to_string(kDeleteChunkKeys);
   RequestId request = options.request;
-  if (request.id.empty()) request.id = options.request_id;
-  if (!options.request_id.empty() && options.request_id != request.id) {
-    return invalid_argument("the options request and request_id differ; set only one of them");
-  }
   if (request.id.size() > kDeleteIdBytesMax) {
     return invalid_argument("the request id has more than " + std::to_string(kDeleteIdBytesMax) +
                             " characters");

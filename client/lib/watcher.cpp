@@ -26,7 +26,7 @@ Watcher::Watcher(const std::vector<Endpoint>& servers, const SharedState& shared
       limits_{{}, limits.cancel},
       options_(options),
       timeout_(client.timeout),
-      can_ask_for_heartbeats_(client.transport == nullptr),
+      asks_for_heartbeats_(client.transport == nullptr),
       heartbeat_(
           std::clamp(std::min(timeout_, options.idle_timeout) / 3, kHeartbeatMin, kHeartbeatMax)),
       lines_(options.from_revision, &sink, options.on_progress),
@@ -72,7 +72,7 @@ std::string Watcher::target() const {
   std::string out = "/api/v1/watch?";
   out += options_.key.empty() ? "prefix=" + percent_encode(options_.prefix)
                               : "key=" + percent_encode(options_.key);
-  if (can_ask_for_heartbeats_) out += "&heartbeat=" + std::to_string(heartbeat_.count()) + "ms";
+  if (asks_for_heartbeats_) out += "&heartbeat=" + std::to_string(heartbeat_.count()) + "ms";
   if (lines_.next() != 0) out += "&from_revision=" + std::to_string(lines_.next());
   if (options_.with_prev) out += "&prev=true";
   if (options_.with_origin) out += "&origin=true";
@@ -204,8 +204,6 @@ bool Watcher::handle_exchange(const Exchange& exchange, const Endpoint& server) 
     return revision || revision.error().code != refusal.error.code || stop(revision.error());
   }
   if (awaits_credential(shared_, refusal.error) && may_change()) return true;
-  // An old server does not know the parameter.
-  if (refusal.error.code == "invalid" && std::exchange(can_ask_for_heartbeats_, false)) return true;
   return stop(std::move(refusal.error));
 }
 

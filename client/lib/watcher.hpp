@@ -44,7 +44,7 @@ class Watcher {
   const CallLimits limits_;
   const WatchOptions& options_;
   const std::chrono::milliseconds timeout_;
-  bool can_ask_for_heartbeats_;  // otherwise a short idle timeout keeps changing the server
+  const bool asks_for_heartbeats_;  // gRPC has no such parameter
   const std::chrono::milliseconds heartbeat_;
 
   ChangeLines lines_;

@@ -72,11 +72,8 @@ struct PluginCalls {
 // One series of kvstore_plugin_call_seconds, measured on the host's clock. [any-thread]
 class CallLatency {
  public:
-  // `group` names a second series, which sums up several calls.
-  CallLatency(const PluginCalls& calls, const char* call, const char* group = nullptr)
-      : host_(calls.host),
-        seconds_(calls.seconds(call)),
-        group_seconds_(group != nullptr ? calls.seconds(group) : Metric()) {}
+  CallLatency(const PluginCalls& calls, const char* call)
+      : host_(calls.host), seconds_(calls.seconds(call)) {}
 
   // Returns function(args...) and records its duration.
   template <typename Function, typename... Args>
@@ -94,13 +91,11 @@ class CallLatency {
 
  private:
   void record(uint64_t begin_ns) const {
-    const double seconds = static_cast<double>(host_->now_ns(host_) - begin_ns) * 1e-9;
-    seconds_.observe(seconds);
-    group_seconds_.observe(seconds);
+    seconds_.observe(static_cast<double>(host_->now_ns(host_) - begin_ns) * 1e-9);
   }
 
   const kvs_host* host_;
-  Metric seconds_, group_seconds_;
+  Metric seconds_;
 };
 
 }  // namespace kvstore::plugin

@@ -27,11 +27,11 @@ struct StateHandle {
   const CallLatency open_latency{calls, "open"};
   const CallLatency write_latency{calls, "write"};
   const CallLatency sync_latency{calls, "sync"};
-  const CallLatency get_many_latency{calls, "get_many", "read"};
-  const CallLatency view_get_latency{calls, "view_get", "read"};
-  const CallLatency iter_open_latency{calls, "iter_open", "read"};
-  const CallLatency iter_next_latency{calls, "iter_next", "read"};
-  const CallLatency iter_seek_latency{calls, "iter_seek", "read"};
+  const CallLatency get_many_latency{calls, "get_many"};
+  const CallLatency view_get_latency{calls, "view_get"};
+  const CallLatency iter_open_latency{calls, "iter_open"};
+  const CallLatency iter_next_latency{calls, "iter_next"};
+  const CallLatency iter_seek_latency{calls, "iter_seek"};
   const CallLatency view_open_latency{calls, "view_open"};
   const CallLatency view_applied_latency{calls, "view_applied"};
   const CallLatency restore_begin_latency{calls, "restore_begin"};

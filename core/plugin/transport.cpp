@@ -27,7 +27,7 @@ struct TransportHandle {
   const CallLatency send_latency{calls, "send"};
   const CallLatency start_latency{calls, "start"};
   const CallLatency stop_latency{calls, "stop"};
-  const CallLatency set_handshake_latency{calls, "set_hello"};  // its former name
+  const CallLatency set_handshake_latency{calls, "set_handshake"};
   const CallLatency bound_address_latency{calls, "bound_address"};
   const CallLatency stats_latency{calls, "stats"};
   const CallLatency peer_set_latency{calls, "peer_set"};
@@ -44,11 +44,6 @@ struct TransportHandle {
 
 namespace {
 
-// A host of ABI 0.4 read this much of each event, even if the plugin had not set struct_size.
-constexpr uint32_t kPeerEventBytesMin = offsetof(kvs_peer_event, message) + sizeof(kvs_slice);
-constexpr uint32_t kHandshakeBytesMin = offsetof(kvs_handshake, principal);
-constexpr uint32_t kStreamInfoBytesMin = offsetof(kvs_stream_info, header) + sizeof(kvs_slice);
-
 template <auto kEvent>
 void on_messages(void* ctx, const kvs_rx_message* m, uint32_t n) noexcept {
   std::vector<RxMessage> messages;
@@ -60,13 +55,13 @@ void on_messages(void* ctx, const kvs_rx_message* m, uint32_t n) noexcept {
 }
 
 void on_peer(void* ctx, const kvs_peer_event* e) noexcept {
-  static_cast<TransportHandle*>(ctx)->events->on_peer(full_copy(e, kPeerEventBytesMin));
+  if (has_size(e)) static_cast<TransportHandle*>(ctx)->events->on_peer(full_copy(e));
 }
 
 kvs_status on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* peer,
                         kvs_error* err) noexcept {
-  Result<kvs_node_id> id =
-      static_cast<TransportHandle*>(ctx)->events->on_handshake(full_copy(h, kHandshakeBytesMin));
+  if (!has_size(h)) return fill_error(err, invalid("the transport has not set kvs_handshake.struct_size"));
+  Result<kvs_node_id> id = static_cast<TransportHandle*>(ctx)->events->on_handshake(full_copy(h));
   if (!id) return fill_error(err, id.status());
   *peer = *id;
   return KVS_OK;
@@ -87,8 +82,8 @@ void stream_abort(void* ctx, kvs_status why) noexcept {
 }
 
 kvs_status on_stream(void* ctx, const kvs_stream_info* info, kvs_rx_stream* out) noexcept {
-  auto accepted =
-      static_cast<TransportHandle*>(ctx)->events->on_stream(full_copy(info, kStreamInfoBytesMin));
+  if (!has_size(info)) return KVS_E_INVALID;
+  auto accepted = static_cast<TransportHandle*>(ctx)->events->on_stream(full_copy(info));
   if (!accepted) return to_abi(accepted.status().code());
   KVS_ASSERT(*accepted != nullptr);
   *out = {std::move(accepted).value().release(), stream_write, stream_finish, stream_abort};

@@ -144,7 +144,7 @@ Result<PluginUse> describe(const std::string& plugin, const std::string& instanc
   if (!info) return info.status();
   PluginUse use;
   use.table = table;
-  use.host = services->make(instance, info->abi_major);
+  use.host = services->make(instance);
   use.id = info->id;
   use.version = info->version;
   use.path = info->path;

@@ -22,9 +22,6 @@ struct Figure {
 // Sets what fail() calls after fail_without_unwinding().  `report_and_exit` must not return.
 void on_immediate_failure(std::function<void(const std::string& message)> report_and_exit);
 
-// Sets the version that test_host() reports.  Call it before the case starts.
-void set_host_abi(uint16_t abi_major, uint16_t abi_minor);
-
 // The following are [any-thread].
 std::vector<Figure> figures();
 void note_fatal(const std::string& message);

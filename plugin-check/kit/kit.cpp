@@ -218,11 +218,6 @@ const kvs_host* test_host() {
   return &host_table;
 }
 
-void set_host_abi(uint16_t abi_major, uint16_t abi_minor) {
-  host_table.abi_major = abi_major;
-  host_table.abi_minor = abi_minor;
-}
-
 void figure(const std::string& name, double value, const std::string& unit) {
   std::lock_guard lock(findings().mutex);
   findings().figures.push_back({name, value, unit});

@@ -57,7 +57,6 @@ host::Loader& prepare_process() {
 // Fills c.plugin and c.config.
 host::PluginInfo load_plugin(const Arguments& a, host::Loader& loader, Context& c) {
   const host::PluginInfo info = accepted(loader.inspect(std::filesystem::absolute(a.plugin)));
-  set_host_abi(info.abi_major, host::abi_minor_for(info.abi_major));
   c.config = a.config;
   host::add_defaults({{a.kind, info.config_schema, &c.config, c.kind == kApi}});
   Plugin& p = c.plugin;

@@ -34,10 +34,6 @@ const char kConfigSchema[] = R"json({
       "default": 1073741824,
       "x-memory-divisor": 16,
       "description": "Maximum total size of the key-value request and response bodies in progress. Only bodies larger than 64 KiB count. Further requests with such bodies receive 429."},
-    "max_parked_requests": {"type": "integer", "minimum": 1, "maximum": 65536,
-      "description": "A former option. Raises max_data_requests to at least this value."},
-    "max_parked_bytes": {"type": "integer", "minimum": 1048576, "maximum": 68719476736,
-      "description": "A former option. Raises max_body_bytes to at least this value."},
     "max_waiting_requests": {"type": "integer", "minimum": 1, "maximum": 16384, "default": 16,
       "description": "Maximum number of concurrent administrative requests. Further requests receive 429. Capped at 1/16 of max_connections."},
     "max_watches": {"type": "integer", "minimum": 1, "maximum": 65536, "default": 2048,
@@ -92,11 +88,8 @@ Config parse_config(const kvs_slice& config_json, const kvs_limits& limits) {
   Config c{};
   net::read_server_options(&options, &c);
   c.threads = options.number("threads", net::WorkPool::kThreadsMax);
-  // The former options limited only the requests that had to wait, so they must not lower the
-  // total.
-  c.max_data_requests =
-      std::max(options.number("max_data_requests"), options.number("max_parked_requests"));
-  c.max_body_bytes = std::max(options.number("max_body_bytes"), options.number("max_parked_bytes"));
+  c.max_data_requests = options.number("max_data_requests");
+  c.max_body_bytes = options.number("max_body_bytes");
   c.max_memory_bytes = c.max_body_bytes;
   c.max_waiting_requests = options.number("max_waiting_requests");
   c.max_watches = options.number("max_watches");

@@ -9,8 +9,6 @@ constexpr std::string_view kNoRoute = "none";
 // Limits label cardinality. There are few error codes, but the engine guarantees no bound.
 constexpr size_t kErrorCodesMax = 100;
 constexpr const char* kOtherErrors = "other";
-// These get their histograms on first use, to keep a scrape small.  Queries may rely on the others.
-constexpr std::string_view kRareRoutes[] = {"cluster_top"};
 
 // Returns the label `kind` of the route's latency histogram, or null if it has none.
 const char* latency_kind(const Route& route) {
@@ -41,8 +39,6 @@ void RequestMetrics::add_route(const Route* route, std::string_view name) {
   const char* kind = route != nullptr ? latency_kind(*route) : nullptr;
   series.latency_labels =
       kind != nullptr ? series.labels + "," + sdk::metric_label("kind", kind) : series.labels;
-  if (std::ranges::count(kRareRoutes, name) == 0)
-    series.seconds = seconds_.create(series.latency_labels);
 }
 
 void RequestMetrics::count_response(RouteSeries* series, int http_status,

@@ -20,8 +20,6 @@ const char kConfigSchema[] = R"({
       "description": "Time allowed to connect to each resolved address."},
     "handshake_timeout_ms": {"type": "integer", "minimum": 10, "maximum": 60000, "default": 2000,
       "description": "Time allowed for the handshake before the connection is closed."},
-    "hello_timeout_ms": {"type": "integer", "minimum": 10, "maximum": 60000,
-      "description": "The former name of handshake_timeout_ms, which it overrides."},
     "dead_peer_timeout_ms": {"type": "integer", "minimum": 1000, "maximum": 600000, "default": 5000,
       "description": "A peer that acknowledges nothing for this long is disconnected."},
     "backoff_min_ms": {"type": "integer", "minimum": 1, "maximum": 60000, "default": 50,
@@ -59,9 +57,6 @@ Settings Settings::read(const kvs_transport_options& options) {
   s.batch_bytes_max = read("batch_bytes_max");
   s.connect_timeout_ms = read("connect_timeout_ms");
   s.handshake_timeout_ms = read("handshake_timeout_ms");
-  // The former name wins, because --print-config adds the default of the current one.
-  s.handshake_timeout_ms =
-      static_cast<uint32_t>(o.number("hello_timeout_ms", s.handshake_timeout_ms));
   s.dead_peer_timeout_ms = read("dead_peer_timeout_ms");
   s.backoff_min_ms = read("backoff_min_ms");
   s.backoff_max_ms = read("backoff_max_ms");

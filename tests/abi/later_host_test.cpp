@@ -66,12 +66,12 @@ TEST_CASE("manifests and tables need only the size of 1.0") {
   check_table_sizes<kvs_api_api>(KVS_API_ID, KVS_API_API_SIZE_1_0);
 }
 
-TEST_CASE("the ABI version must be 0.4 or 1.x") {
+TEST_CASE("the ABI version must be 1.x") {
   kvs_plugin_manifest m = manifest_copy();
   for (m.abi_major = 0; m.abi_major <= 2; ++m.abi_major) {
     for (m.abi_minor = 0; m.abi_minor <= 100; ++m.abi_minor) {
       const Status status = host::check_manifest("p", &m);
-      CHECK(status.ok() == (m.abi_major == 1 || (m.abi_major == 0 && m.abi_minor == 4)));
+      CHECK(status.ok() == (m.abi_major == 1));
       if (!status.ok()) CHECK(status.message().find("rebuild it") != std::string::npos);
     }
   }

@@ -19,7 +19,6 @@ function(kvs_abi_headers version from)
 endfunction()
 
 kvs_abi_headers(1.0 ${CMAKE_CURRENT_SOURCE_DIR}/1.0)
-kvs_abi_headers(0.4 ${CMAKE_CURRENT_SOURCE_DIR}/1.0 "ABI_MAJOR 1u" "ABI_MAJOR 0u" "ABI_MINOR 0u" "ABI_MINOR 4u")
 # In 1.99, every struct that may grow has one more member, and every minor version is 99.
 file(STRINGS layout.golden sized REGEX "\\.struct_size at 0")
 list(TRANSFORM sized REPLACE "\\..*" "")
@@ -49,7 +48,7 @@ endfunction()
 set_source_files_properties(guarded_entry.c PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON COMPILE_DEFINITIONS _GNU_SOURCE)
 set_source_files_properties(${examples}/log-minimal/log_minimal.c PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
   COMPILE_DEFINITIONS kvs_plugin_entry=unguarded_entry)
-foreach(version 0.4 1.0 1.99)
+foreach(version 1.0 1.99)
   kvs_abi_plugin(log-minimal ${version} KINDS log SOURCES guarded_entry.c)
   kvs_warnings(log-minimal-${version})
   add_test(NAME abi.log-minimal-${version}.server COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/serve_with_plugin.py

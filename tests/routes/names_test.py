@@ -9,10 +9,9 @@ from pathlib import Path
 from harness import CLIENT, MIB, Cluster, equal, free_port, wait_for
 
 
-def test_former_options():
-    http = {"threads": 8, "work_threads": 20, "max_parked_requests": 77, "max_data_requests": 5,
-            "max_parked_bytes": 18 * MIB, "max_body_bytes": 16 * MIB}
-    transport = {"hello_timeout_ms": 100, "handshake_timeout_ms": 60_000}
+def test_options():
+    http = {"threads": 8, "work_threads": 20, "max_data_requests": 77, "max_body_bytes": 18 * MIB}
+    transport = {"handshake_timeout_ms": 100}
     with Cluster(settings={"apis.0.options": http, "transport.options": transport}) as (node,):
         def workers():
             files = Path(f"/proc/{node.process.pid}/task").glob("*/comm")
@@ -36,13 +35,6 @@ def test_former_options():
             equal(silent.recv(1), b"")
 
 
-def test_former_options_lower_no_limit():
-    limit = 'kvstore_http_requests_open_limit{api="api-http",class="data"}'
-    http = {"max_parked_requests": 4, "max_data_requests": 50}
-    with Cluster(settings={"apis.0.options": http}) as (node,):
-        equal(node.metric(limit), 50)
-
-
 def test_member_add_prints_ok_pending():
     with Cluster() as (node,):
         lines = subprocess.check_output(
@@ -61,6 +53,6 @@ def test_latencies_by_route_and_call():
             series = f'kvstore_http_request_seconds_count{{api="api-http",{labels}}}'
             wait_for(series, lambda: node.metric(series) == 1)  # noqa: B023
         for call in ("log.open", "log.state", "state.open", "state.view_open", "state.view_get",
-                     "state.read", "transport.open", "transport.start", "api.open", "api.start"):
+                     "transport.open", "transport.start", "api.open", "api.start"):
             interface, name = call.split(".")
             assert node.metric(f'kvstore_plugin_call_seconds_count{{call="{name}",interface="{interface}"'), call

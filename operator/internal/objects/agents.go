@@ -92,9 +92,7 @@ func (c Cluster) BackupAgent(backup *api.KvstoreBackup, keep string, user *corev
 	p.flag("keep", keep)
 	p.selectKeyspace(spec.OnlyKeyspace())
 	p.allowPlaintext(spec.AllowPlaintext)
-	if spec.Replaces != "" {
-		p.env("KVSTORE_BACKUP_REPLACES", spec.Replaces) // an older client would refuse the flag
-	}
+	p.flag("replaces", spec.Replaces)
 	agent := c.agent(backup, "backup", p, user)
 	if spec.To.Rclone != nil {
 		agent.Spec.Replicas = new(int32(2))

@@ -101,7 +101,6 @@ func (c Cluster) MemberTemplate(role Role, id Identity) corev1.PodTemplateSpec {
 	p := c.serverPod("server", "$(POD)", FileOf(metadata))
 	p.ObjectMeta = metadata
 	p.main.Env = []corev1.EnvVar{{Name: "POD", ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: "metadata.name"}}}}
-	// An older server ignores these variables, but would refuse their flags.
 	for _, name := range []string{"HOLD_FEATURE_LEVEL", "WATCH_CONFIG", "DETAILED_EXIT_CODE"} {
 		p.env("KVSTORE_"+name, "true")
 	}

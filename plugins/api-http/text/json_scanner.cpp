@@ -44,7 +44,7 @@ void JsonScanner::expect(char c) {
 }
 
 void JsonScanner::expect_end() {
-  if (peek() != '\0' || !sdk::without_final_nuls(rest_).empty()) throw syntax_error();
+  if (peek() != '\0' || !rest_.empty()) throw syntax_error();
 }
 
 bool JsonScanner::at_container() {

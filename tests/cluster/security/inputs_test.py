@@ -5,13 +5,12 @@ Method: runs the client against real nodes.  tests/unit/sdk/text_test.cpp has th
 """
 import base64
 import json
-import subprocess
 import tempfile
 from pathlib import Path
 
 from accounts import FAST_HASH, ok
 from client_test import Client, client_of
-from harness import TIMEOUT, Cluster, basic, equal
+from harness import Cluster, basic, equal
 from harness.pki import write
 
 BOM = "\ufeff"
@@ -38,27 +37,6 @@ def test_secret_files():
             client_of(node, "http", KVSTORE_TOKEN=token + "\r")("get k")
             file.write_text("example\n", encoding="utf-16")
             root.fails("get k", 2, "is UTF-16")
-
-
-def test_passwords_that_older_versions_misread():
-    with Cluster(settings=FAST_HASH) as (node,):
-        file = node.data_dir.parent / "secret"
-        ann = client_of(node, "http", "--user", "ann", "--password-file", file)
-        for content, stored, warns in [(f"{BOM}example\n", f"{BOM}example", True),
-                                       ("example\n\n", "example\n", True),
-                                       (" \nexample\n", " ", True),
-                                       (" \nexample\n", " \nexample", True),
-                                       (" \nexample\n", "example", False),
-                                       (" \n", " ", False),
-                                       (f"{BOM}example\r\n\r\n", f"{BOM}example\r\n", True),
-                                       (f"{BOM}example\n\n", "example", False)]:
-            ok(node, "PUT", "/auth/users/ann", {"password": stored})
-            file.write_bytes(content.encode())
-            done = subprocess.run([*ann.command, "auth", "login"], env=ann.environment, text=True,
-                                  capture_output=True, timeout=3 * TIMEOUT)
-            equal((done.returncode, "user passwd ann" in done.stderr), (0, warns))
-        file.write_text(f"{BOM}wrong\n")
-        ann("auth login", 6)
 
 
 def test_quantities_and_addresses():

@@ -162,12 +162,10 @@ def test_causes_in_requests():
         for path, body, cause in [("txn", b'{"then":[]}\0{', "a NUL byte"),
                                   ("txn", b'{"then":[],}', "trailing comma"),
                                   ("batch", "{}".encode("utf-16"), "UTF-16"),
-                                  ("leases", b'{"ttl":5}\0x', "a NUL byte"),
+                                  ("leases", b'{"ttl":5}\0', "a NUL byte"),
                                   ("leases", b'{"ttl":"1H"}', "the units are")]:
             status, text = node.http("POST", "/api/v1/" + path, body, {"Content-Type": "application/json"})
             assert status == 400 and cause in text.decode(), (body, text)
-        for path, body in ("leases", b'{"ttl":5}\0'), ("txn", b'{"then":[{"op":"get","key":"k"}]}\0'):
-            equal(node.http("POST", "/api/v1/" + path, body, {"Content-Type": "application/json"})[0], 200)
         for content, cause in [('\n{"key":"a","text":1}', "line 2, column 20: field 'text' has the wrong"),
                                ('{"key":"a","ttl":1}', "field 'ttl' is unknown;"),
                                ('{"end":true}', "kvstore-client export")]:

@@ -61,7 +61,7 @@ TEST_CASE("the schema's options exist with the stated ranges") {
     uint64_t max = property["maximum"];
     CHECK(try_option(key, min) == "");
     CHECK(try_option(key, max) == "");
-    if (key != "hello_timeout_ms") CHECK(try_option(key, property["default"]) == "");
+    CHECK(try_option(key, property["default"]) == "");
     CHECK(try_option(key, min - 1).find("/" + key) != std::string::npos);
     CHECK(try_option(key, max + 1).find("/" + key) != std::string::npos);
     CHECK(try_option(key, "text").find("/" + key) != std::string::npos);

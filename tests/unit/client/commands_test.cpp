@@ -260,13 +260,6 @@ TEST_CASE("feature-level status and raise") {
   CHECK(run_with(held, {"feature-level", "status"}).out ==
         "LEVEL  ALL SUPPORT  HELD BY\n"
         "3      7            a,b\n");
-  // The gRPC transport turns a missing list into an empty one.
-  CHECK(run_with(json_reply(200, R"({"node":{"node_id":"n1"},"members":[],
-                                    "feature_level_held_by":[]})"),
-                 {"feature-level", "status"})
-            .err.find("too old") != std::string::npos);
-  CHECK(run_with(error_reply(501, "unsupported", false, "no"), {"feature-level", "raise"})
-            .err.find("upgrade all members") != std::string::npos);
   const Reply raised = json_reply(200, R"({"feature_level":7,"previous":3})");
   CHECK(run_with(raised, {"feature-level", "raise"}).out == "OK feature level 7 (was 3)\n");
   const auto refused =

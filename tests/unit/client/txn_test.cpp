@@ -220,9 +220,6 @@ TEST_CASE("a range is deleted in chunks, and an error reports the progress") {
   CHECK(calls == 1);
   CHECK(client.delete_range(KeyRange::of_prefix("")).error().kind == ErrorKind::kInvalidArgument);
   CHECK(client.delete_range(KeyRange::between("", "")).error().kind == ErrorKind::kInvalidArgument);
-  options.request = "one";
-  options.request_id = "another";
-  CHECK(client.delete_range(KeyRange::all(), options).error().kind == ErrorKind::kInvalidArgument);
   CHECK(calls == 1);
 }
 

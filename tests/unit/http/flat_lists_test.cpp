@@ -37,7 +37,7 @@ std::string compare_parsers(const std::string& body) {
     const std::string message = e.what();
     // nlohmann takes a NUL for the end of the text.
     const bool is_json =
-        json::accept(body) && sdk::without_final_nuls(body).find('\0') == body.npos;
+        json::accept(body) && body.find('\0') == body.npos;
     if (message.starts_with("the body is not valid JSON")) CHECK(!is_json);
     return message;
   }

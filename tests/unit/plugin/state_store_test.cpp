@@ -322,8 +322,6 @@ TEST_CASE_FIXTURE(Fixture, "calls are measured when the host has metrics") {
   fill(store);
   auto view = store.open_view().value();
   CHECK(get(*view, 0, "a"));
-  CHECK(host.observed(R"(kvstore_plugin_call_seconds{interface="state",plugin="fake",call="read"})")
-            .size() == 1);
   CHECK(host.observed(
                 R"(kvstore_plugin_call_seconds{interface="state",plugin="fake",call="view_get"})")
             .size() == 1);

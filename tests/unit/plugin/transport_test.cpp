@@ -130,16 +130,20 @@ TEST_CASE_FIXTURE(Fixture, "the host reads events only as far as their struct_si
       CHECK(fake.events->on_handshake(fake.events->ctx, handshake.get(), &peer, nullptr) == KVS_OK);
       CHECK(events.principal == (bytes < sizeof whole ? "" : "node:a"));
     }
-    // Hosts of ABI 0.4 accepted events without a size.
-    kvs_node_id peer = 0;
-    CHECK(fake.events->on_handshake(fake.events->ctx, &whole, &peer, nullptr) == KVS_OK);
-    const kvs_peer_event event{0, KVS_PEER_CONNECTED, 2, 1, KVS_OK, 0, {}};
-    fake.events->on_peer(fake.events->ctx, &event);
-    CHECK(events.peers.back() == KVS_PEER_CONNECTED);
-    const kvs_stream_info large{0, 0, 2, 101, {}};
-    kvs_rx_stream rx{};
-    CHECK(fake.events->on_stream(fake.events->ctx, &large, &rx) == KVS_E_NO_SPACE);
   }
+}
+
+TEST_CASE_FIXTURE(Fixture, "the host refuses events without a struct_size") {
+  Transport t = started(/*checked=*/false);
+  const kvs_handshake handshake{0, 1, 0, plugin::to_slice("x"), {}, {}};
+  kvs_node_id peer = 0;
+  CHECK(fake.events->on_handshake(fake.events->ctx, &handshake, &peer, nullptr) == KVS_E_INVALID);
+  const kvs_peer_event event{0, KVS_PEER_CONNECTED, 2, 1, KVS_OK, 0, {}};
+  fake.events->on_peer(fake.events->ctx, &event);
+  CHECK(events.peers.empty());
+  const kvs_stream_info stream{0, 0, 2, 1, {}};
+  kvs_rx_stream rx{};
+  CHECK(fake.events->on_stream(fake.events->ctx, &stream, &rx) == KVS_E_INVALID);
 }
 
 TEST_CASE_FIXTURE(Fixture, "transport calls pass through, with and without the proxy") {

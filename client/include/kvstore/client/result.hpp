@@ -26,7 +26,6 @@ enum class ErrorKind {
   kMalformedResponse,  // the response to a read does not conform to this API
   kUnauthenticated,    // the credential is missing or invalid
   kPermissionDenied,   // the user lacks a permission
-  kMalformedAnswer = kMalformedResponse,  // the former name
 };
 
 // Identifies a write across retries.
@@ -66,7 +65,6 @@ class [[nodiscard]] Result {
   Result(Error error) : value_(std::move(error)) {}  // NOLINT: implicit by design
 
   bool ok() const { return std::holds_alternative<T>(value_); }
-  bool is_ok() const { return ok(); }  // the former name
   explicit operator bool() const { return ok(); }
 
   // Requires ok().

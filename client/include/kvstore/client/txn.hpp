@@ -148,8 +148,6 @@ struct DeleteRangeOptions {
   // As for put(), but limited to 1..100 characters.  A retry with the same id resumes where the
   // call stopped.  If the call had completed, the retry deletes nothing.
   RequestId request{};
-  // The former name of request.id.  If both are set, they must be equal.
-  std::string request_id{};
 };
 
 struct DeleteRangeResult {

@@ -98,7 +98,6 @@ struct ResponseInfo {
   bool shortened = false;
   std::string cluster{};  // the server's cluster id; empty if not reported
 };
-using AnswerInfo = ResponseInfo;  // the former name
 
 // A precondition on the key being written.  By default, the write is unconditional.
 struct Condition {

@@ -26,9 +26,6 @@ struct WatchOptions {
   // Switch servers if nothing is received for this long, at least 1 ms.  A shorter
   // ClientOptions::timeout has the same effect.  The watch asks for heartbeats accordingly.
   std::chrono::milliseconds idle_timeout{45'000};
-  // The former names of these two.  Each overrides the current name if it is not at its default.
-  std::chrono::milliseconds patience = std::chrono::milliseconds::max();
-  std::chrono::milliseconds silence{45'000};
   // Called periodically with the revision up to which all changes have been delivered.
   std::function<void(uint64_t revision)> on_progress;
   // If false, the watch fails with kUnreachable and the code "disconnected" when a connection that

@@ -9,11 +9,6 @@
 
 namespace kvstore::sdk {
 
-// Programs in C often send the terminator of their string too.
-inline std::string_view without_final_nuls(std::string_view text) {
-  return text.substr(0, text.find_last_not_of(std::string_view("\0 \t\r\n", 5)) + 1);
-}
-
 struct JsonLimits {
   size_t depth_max = 64;
   size_t elements_max = size_t{1} << 24;  // members of objects and of arrays, at all levels
@@ -54,7 +49,7 @@ Json parse_json(std::string_view text, const JsonLimits& limits = {}) {
   const auto end = scan_json(text, limits, [](size_t, size_t) {}).end;
   // nlohmann would take a NUL for the end of the text.
   if (end == JsonExtent::End::kTooDeep || end == JsonExtent::End::kTooLarge ||
-      without_final_nuls(text).find('\0') != text.npos)
+      text.find('\0') != text.npos)
     return Json(Json::value_t::discarded);
   return Json::parse(text, nullptr, /*allow_exceptions=*/false);
 }

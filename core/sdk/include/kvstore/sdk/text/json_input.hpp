@@ -157,7 +157,7 @@ std::optional<Json> read_json(std::string_view text, std::string_view subject, s
     return fail(extent.bytes - 1, "more than " + std::to_string(limits.elements_max) + " elements");
   try {
     Json document = Json::parse(text);
-    if (const size_t nul = without_final_nuls(text).find('\0'); nul != text.npos)
+    if (const size_t nul = text.find('\0'); nul != text.npos)
       return fail(nul, std::string("not valid JSON: ") + json_input::kNulByte);
     if (repeated_at != 0) return fail(repeated_at, explain_repeated_key<Json>(repeated));
     return document;
