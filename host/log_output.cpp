@@ -34,7 +34,7 @@ std::atomic<uint64_t> g_dropped{0};
 std::string timestamp() {
   auto now = std::chrono::system_clock::now().time_since_epoch();
   auto ms = std::chrono::duration_cast<std::chrono::milliseconds>(now).count();
-  return fmt::format("{}.{:03}Z", format_utc(ms / 1000, "%FT%T").value_or(""), ms % 1000);
+  return format_utc_ms(static_cast<uint64_t>(ms));
 }
 
 std::string in_quotes(std::string_view text) {

@@ -26,7 +26,7 @@ function(kvs_check_program name)
 endfunction()
 
 add_library(check_options INTERFACE)
-target_include_directories(check_options INTERFACE ${CMAKE_CURRENT_SOURCE_DIR})
+target_include_directories(check_options INTERFACE ${CMAKE_CURRENT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/core)
 target_link_libraries(check_options INTERFACE kvstore::sdk Threads::Threads ${CMAKE_DL_LIBS})
 target_compile_definitions(check_options INTERFACE KVS_CHECK_VERSION="${PROJECT_VERSION}")
 if(KVS_SANITIZE)

@@ -8,7 +8,8 @@
 #include <tuple>
 
 #include <kvstore/sdk/text/base64.hpp>
-#include <kvstore/sdk/text/json_input.hpp>
+#include <kvstore/sdk/text/json.hpp>
+#include <kvstore/sdk/text/utf8.hpp>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -51,7 +52,7 @@ struct Source {
   std::ifstream in;
   uint64_t line_number = 0;
   std::string line;
-  std::string encoding;  // why the file is not plain text, if it is not
+  bool is_text = true;
   Json record;
   std::tuple<std::string, std::string, uint64_t> order;  // time, node, sequence number
 
@@ -67,8 +68,8 @@ struct Source {
   // Reads the next record.  Returns false at the end.  Reports and skips other lines.
   bool next(std::ostream& err) {
     while (read_line()) {
-      if (++line_number == 1) encoding = sdk::explain_encoding(line);
-      if (!encoding.empty()) return false;
+      if (++line_number == 1) is_text = sdk::is_utf8(line);
+      if (!is_text) return false;
       record = sdk::parse_json<Json>(line);
       order = {text(record, "ts"), text(record, "node"), number(record, "seq")};
       if (!std::get<0>(order).empty()) return true;
@@ -266,7 +267,9 @@ int run_audit(const Options& options, client::Client&, Io& io) {
     source.path = path;
     source.in.open(path, std::ios::binary);
     if (source.next(io.err)) continue;
-    if (!source.encoding.empty()) return fail_locally(options, io, path + ' ' + source.encoding);
+    if (!source.is_text)
+      return fail_locally(options, io,
+                          path + " is not text in UTF-8; if it is compressed, decompress it first");
     if (!source.in.eof()) return fail_to_read(source);
     sources.pop_back();
   }

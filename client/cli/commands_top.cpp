@@ -170,8 +170,7 @@ int run_top(const Options& options, client::Client& client, Io& io) {
     return error ? fail(options, io, *error) : print_result(options, io, report, "");
   print_top(report, options.rows, io);
   if (!report["missing"].empty())
-    io.err << "warning: the figures lack " << field_text(report, "missing")
-           << ": no response\n";
+    io.err << "warning: the figures lack " << field_text(report, "missing") << ": no response\n";
   return error ? fail(options, io, *error) : kExitDone;
 }
 

@@ -128,7 +128,8 @@ std::optional<client::Error> load_credentials(Options* options, Io& io) {
     if (wants_password) return secret_error("no user is given: pass --user or set KVSTORE_USER");
     return std::nullopt;
   }
-  auto password = find_secret(security.password_file, "KVSTORE_PASSWORD", io, &security.secret_file);
+  auto password =
+      find_secret(security.password_file, "KVSTORE_PASSWORD", io, &security.secret_file);
   if (password && password->empty()) {
     password = prompt_secret("Password of " + escape(security.user) + ": ",
                              "pass --password-file or set KVSTORE_PASSWORD");

@@ -46,7 +46,6 @@ size_t count_characters(std::string_view text) {
 // Returns the columns that UTF-8 text takes on a terminal, whatever the user's locale.
 size_t width_of(const std::string& text) {
   static const locale_t utf8 = ::newlocale(LC_CTYPE_MASK, "C.UTF-8", nullptr);
-  if (utf8 == nullptr) return count_characters(text);
   const locale_t before = ::uselocale(utf8);
   std::wstring wide(text.size(), L'\0');
   wide.resize(std::min(std::mbstowcs(wide.data(), text.c_str(), wide.size()), wide.size()));

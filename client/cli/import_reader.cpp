@@ -47,7 +47,6 @@ class ImportReader::Buffer final : public std::streambuf {
   explicit Buffer(const ImportReader& reader) : reader_(reader) {}
 
   uint64_t taken() const { return before_ + recent().size(); }
-  std::string_view head() const { return head_; }
   std::string_view recent() const { return {eback(), gptr()}; }
   // Of the byte that was consumed last.
   sdk::TextPosition position() const {
@@ -67,14 +66,13 @@ class ImportReader::Buffer final : public std::streambuf {
     chunk_.erase(0, dropped).resize(kept + kImportBufferBytes);
     reader_.in_.read(chunk_.data() + kept, kImportBufferBytes);
     chunk_.resize(kept + static_cast<size_t>(reader_.in_.gcount()));
-    if (head_.empty()) head_ = chunk_;
     setg(chunk_.data(), chunk_.data() + kept, chunk_.data() + chunk_.size());
     return gptr() == egptr() ? traits_type::eof() : traits_type::to_int_type(*gptr());
   }
 
  private:
   const ImportReader& reader_;
-  std::string chunk_, head_;
+  std::string chunk_;
   uint64_t before_ = 0;         // the bytes before the chunk
   sdk::TextPosition position_;  // of the chunk
 };
@@ -197,7 +195,7 @@ class ImportReader::Parser final : public nlohmann::json_sax<Json> {
     begins_at_ = buffer_.taken();
     const bool is_unknown = dialect_ == Dialect::kUnknown && reader_.entries_ == 0;
     return fail(buffer_.position().text() + ": " +
-                sdk::explain_json_error("the file", buffer_.head(), buffer_.recent(), e.what()) +
+                sdk::explain_json_error("the file", sdk::json_error_cause(e.what())) +
                 (is_unknown
                      ? std::string("; ") + (reader_.rules_.is_key_list ? kHowToList : kHowToExport)
                      : ""));

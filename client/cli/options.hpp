@@ -34,7 +34,7 @@ struct SecurityOptions {
   // Set by load_credentials().
   client::TlsOptions tls;
   std::string password, token;
-  std::string secret_file;                     // has the password or the token, and may change
+  std::string secret_file;  // has the password or the token, and may change
 };
 
 // Options of the commands user, role and key.

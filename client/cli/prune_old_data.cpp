@@ -112,7 +112,7 @@ Status delete_old_data(const fs::path& old) {
 
 Status prune_old_data(const Options& options, Io& io) try {
   std::set<std::string> folders;
-  std::vector<tools::Descriptor> locks;
+  std::vector<sdk::Fd> locks;
   for (const fs::directory_entry& entry : fs::directory_iterator(options.data_dir)) {
     if (!is_old_data(entry)) continue;
     if (Status s = lock_data_dir(entry, &locks); !s.ok()) return s;

@@ -68,7 +68,7 @@ bool is_data_dir(const fs::path& dir, const std::vector<std::string>& names) {
 // The files of a data directory, and the locks that keep its server from starting.
 struct LockedContent {
   std::vector<std::string> names;
-  std::vector<tools::Descriptor> locks;
+  std::vector<sdk::Fd> locks;
 };
 
 Result<LockedContent> lock_content(const fs::path& dir, bool has_own_lock = false) {
@@ -135,8 +135,7 @@ Status run_set_aside(const Options& options, Io& io) {
 
 }  // namespace
 
-Status lock_data_dir(const fs::path& dir, std::vector<tools::Descriptor>* locks,
-                     bool has_own_lock) {
+Status lock_data_dir(const fs::path& dir, std::vector<sdk::Fd>* locks, bool has_own_lock) {
   // The locks of this command, a node, its stores and etcd.
   for (const std::string name :
        {".", layout::kLock, layout::kLog, layout::kState, layout::kEtcdDatabase}) {
@@ -168,9 +167,8 @@ RestoreTarget::RestoreTarget(const Options& options)
   if (sets_aside_ ? !fs::exists(data_dir_, ignored) : !has_earlier_restore(data_dir_)) return;
   path_ /= layout::kNewData;
   is_temporary_ = true;
-  lock_ = tools::Descriptor(::open(data_dir_.c_str(), O_RDONLY | O_CLOEXEC));
-  if (::flock(lock_.get(), LOCK_EX) != 0)
-    lock_ = tools::Descriptor();  // commit() reports the cause
+  lock_ = sdk::Fd(::open(data_dir_.c_str(), O_RDONLY | O_CLOEXEC));
+  if (::flock(lock_.get(), LOCK_EX) != 0) lock_ = sdk::Fd();  // commit() reports the cause
   was_interrupted_ = fs::exists(path_, ignored);
   remove_content(path_);
 }

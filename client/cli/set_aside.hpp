@@ -14,7 +14,7 @@ namespace kvstore::cli {
 
 // Appends the locks that keep a server, etcd and these commands out of `dir`.  BUSY if one of them
 // is using it.  With `has_own_lock`, the caller already holds that of the commands.
-Status lock_data_dir(const std::filesystem::path& dir, std::vector<tools::Descriptor>* locks,
+Status lock_data_dir(const std::filesystem::path& dir, std::vector<sdk::Fd>* locks,
                      bool has_own_lock = false);
 
 // Checks that `dir` is empty or belongs to a stopped kvstore or etcd, and that its files can move.
@@ -40,7 +40,7 @@ class RestoreTarget {
   const std::filesystem::path data_dir_;
   const bool sets_aside_;
   std::filesystem::path path_;
-  tools::Descriptor lock_;  // keeps other commands out of the temporary folder
+  sdk::Fd lock_;  // keeps other commands out of the temporary folder
   bool is_temporary_ = false;
   bool was_interrupted_ = false;  // the folder is from an earlier restore
 };

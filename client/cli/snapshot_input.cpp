@@ -146,7 +146,7 @@ Status SnapshotInput::open_source(const std::string& path, Io& io) {
   } else if (std::filesystem::is_directory(name_, ignored)) {
     return named(invalid("is a directory"));
   } else if (std::filesystem::is_regular_file(name_, ignored)) {
-    file_ = tools::Descriptor(::open(name_.c_str(), O_RDONLY | O_CLOEXEC));
+    file_ = sdk::Fd(::open(name_.c_str(), O_RDONLY | O_CLOEXEC));
     if (file_.get() < 0) return tools::file_error(name_);
     bytes_ = std::filesystem::file_size(name_, ignored);
     etcd_wal_ = etcd::find_wal(name_);

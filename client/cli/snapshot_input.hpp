@@ -65,7 +65,7 @@ class SnapshotInput {
   std::string name_;
   std::string head_;    // the first bytes of the content
   uint64_t bytes_ = 0;  // 0 for a stream
-  tools::Descriptor file_;
+  sdk::Fd file_;
   std::optional<tools::ScratchFile> copy_;
   std::unique_ptr<std::istream> stream_;  // the bytes after head_, unless there is a file
   std::optional<std::vector<etcd::WalFile>> etcd_wal_;

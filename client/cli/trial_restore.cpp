@@ -196,7 +196,7 @@ class TrialServer {
   const std::filesystem::path dir_;
   const std::string password_ = random_secret();
   // The server inherits it.  It is in memory, so that a full disk cannot drop the "ready" line.
-  const tools::Descriptor log_{::memfd_create("log", 0)};
+  const sdk::Fd log_{::memfd_create("log", 0)};
   std::chrono::steady_clock::time_point space_checked_ = std::chrono::steady_clock::now();
   ChildProcess process_;
 };

@@ -34,7 +34,7 @@ Result<ValueInput> read_all(std::istream& in, const std::string& name) {
 
 bool names_terminal(const std::string& path) {
   if (std::error_code ignored; !fs::is_character_file(path, ignored)) return false;
-  const tools::Descriptor fd(::open(path.c_str(), O_WRONLY | O_NOCTTY | O_NONBLOCK | O_CLOEXEC));
+  const sdk::Fd fd(::open(path.c_str(), O_WRONLY | O_NOCTTY | O_NONBLOCK | O_CLOEXEC));
   return fd.get() >= 0 && ::isatty(fd.get()) != 0;
 }
 
@@ -85,7 +85,7 @@ std::optional<std::string> FileOutput::open() {
   if (names_terminal(path_)) return path_ + " is a terminal: omit --output";
   std::error_code ignored;
   if (fs::exists(path_, ignored) && !fs::is_regular_file(path_, ignored)) {
-    device_ = tools::Descriptor(::open(path_.c_str(), O_WRONLY | O_CLOEXEC));
+    device_ = sdk::Fd(::open(path_.c_str(), O_WRONLY | O_CLOEXEC));
     return device_.get() < 0 ? std::optional(file_error(path_)) : std::nullopt;
   }
   const Status opened = file_.emplace(path_).open(0666);

@@ -54,7 +54,7 @@ class FileOutput {
  private:
   const std::string path_;
   std::optional<tools::DurableOutput> file_;
-  tools::Descriptor device_;  // used if there is no file_
+  sdk::Fd device_;  // used if there is no file_
   std::string error_;
   uint64_t bytes_ = 0;
 };

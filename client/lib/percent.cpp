@@ -1,8 +1,6 @@
 #include "percent.hpp"
 
-#include <charconv>
-#include <cstdint>
-
+#include <Poco/Exception.h>
 #include <Poco/URI.h>
 
 namespace kvstore::client {
@@ -19,17 +17,12 @@ std::string percent_encode(std::string_view bytes) {
   return out;
 }
 
-std::string percent_decode(std::string_view text) {
+std::string percent_decode(std::string_view text) try {
   std::string out;
-  while (!text.empty()) {
-    uint8_t byte = 0;
-    const char* const at = text.data();
-    const bool is_escape =
-        text.size() >= 3 && *at == '%' && std::from_chars(at + 1, at + 3, byte, 16).ptr == at + 3;
-    out.push_back(is_escape ? static_cast<char>(byte) : *at);
-    text.remove_prefix(is_escape ? 3 : 1);
-  }
+  Poco::URI::decode(std::string(text), out);
   return out;
+} catch (const Poco::SyntaxException&) {
+  return std::string(text);
 }
 
 }  // namespace kvstore::client

@@ -1,7 +1,7 @@
 #include "request_id.hpp"
 
 #include <algorithm>
-#include <cstdint>
+#include <cstdio>
 #include <iomanip>
 #include <random>
 #include <sstream>
@@ -9,14 +9,9 @@
 namespace kvstore::client {
 
 std::string random_request_id() {
-  constexpr char kDigits[] = "0123456789abcdef";
-  constexpr int kBits = 128;
   std::random_device device;  // not seeded, so identical processes get different ids
-  std::string id;
-  for (int bits = 0; bits < kBits; bits += 32) {
-    uint32_t word = device();
-    for (int i = 0; i < 8; ++i, word >>= 4) id.push_back(kDigits[word & 15]);
-  }
+  char id[33];
+  std::snprintf(id, sizeof id, "%08x%08x%08x%08x", device(), device(), device(), device());
   return id;
 }
 

@@ -12,18 +12,20 @@
 #include "base/sync_directory.hpp"
 
 namespace kvstore {
+namespace {
 
-File::~File() {
-  if (fd >= 0) ::close(fd);
+// Only the content can make a file CORRUPT: a read that fails may succeed the next time.
+Status status_of(const sdk::Error& error) {
+  const int cause = error.sys_errno();
+  return {static_cast<Code>(cause != 0 ? sdk::status_of_errno(cause) : error.code()), error.what()};
 }
 
+}  // namespace
+
 Status io_error(const std::string& doing, const std::string& path) {
-  const bool is_full = errno == ENOSPC || errno == EDQUOT;
-  const bool is_exhausted = errno == EMFILE || errno == ENFILE || errno == ENOMEM;
-  return {is_full        ? Code::kNoSpace
-          : is_exhausted ? Code::kNoMemory
-                         : Code::kIo,
-          fmt::format("{} {}: {}", doing, path, std::strerror(errno))};
+  const int cause = errno;
+  return {static_cast<Code>(sdk::status_of_errno(cause)),
+          fmt::format("{} {}: {}", doing, path, std::strerror(cause))};
 }
 
 Status io_error(const std::string& doing, const std::string& path, std::error_code error) {
@@ -54,36 +56,19 @@ Status make_durable_directory(const std::string& path) {
 }
 
 Status write_durable_file(const std::string& directory, const std::string& name,
-                          const std::string& text) {
-  const std::string path = directory + "/" + name;
-  std::string temporary = path + ".tmp";
-  {
-    File f(::open(temporary.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644));
-    if (f.fd < 0) return io_error("cannot create", temporary);
-    size_t done = 0;
-    while (done < text.size()) {
-      ssize_t n = ::write(f.fd, text.data() + done, text.size() - done);
-      if (n < 0 && errno == EINTR) continue;
-      if (n < 0) return io_error("cannot write", temporary);
-      done += static_cast<size_t>(n);
-    }
-    if (::fsync(f.fd) != 0) return io_error("cannot sync", temporary);
-  }
-  if (::rename(temporary.c_str(), path.c_str()) != 0) return io_error("cannot rename", temporary);
-  return sync_directory(directory) ? Status() : io_error("cannot sync directory", directory);
+                          const std::string& text) try {
+  const std::atomic<bool> waits_for_space{false};
+  sdk::write_file_durably(directory, name, text, &waits_for_space);
+  return Status();
+} catch (const sdk::Error& error) {
+  return status_of(error);
 }
 
-Result<std::string> read_whole_file(const std::string& path) {
-  const File file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  if (file.fd < 0) return io_error("cannot read", path);
-  std::string text;
-  char piece[4096];
-  while (const ssize_t n = ::read(file.fd, piece, sizeof piece)) {
-    if (n < 0 && errno != EINTR) return io_error("cannot read", path);
-    if (n > 0) text.append(piece, static_cast<size_t>(n));
-    if (text.size() > 16 << 20) return corrupt(path + " is damaged: it has more than 16 MiB");
-  }
-  return text;
+Result<std::string> read_whole_file(const std::string& path) try {
+  if (std::optional<std::string> text = sdk::read_file(path, 16 << 20)) return std::move(*text);
+  return io_error("cannot read", path);
+} catch (const sdk::Error& error) {
+  return status_of(error);
 }
 
 Status remove_durable_file(const std::string& directory, const std::string& name) {
@@ -107,10 +92,10 @@ Status rename_durably(const std::string& from, const std::string& to) {
   return Status();
 }
 
-bool is_same_file(const File& file, const std::string& path) {
+bool is_same_file(const sdk::Fd& file, const std::string& path) {
   struct stat open {
   }, named{};
-  if (::fstat(file.fd, &open) != 0) return false;
+  if (::fstat(file.get(), &open) != 0) return false;
   // Another error, such as a lack of memory, says nothing about the name.
   if (::stat(path.c_str(), &named) != 0) return errno != ENOENT && errno != ENOTDIR;
   return open.st_dev == named.st_dev && open.st_ino == named.st_ino;

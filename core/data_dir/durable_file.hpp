@@ -4,24 +4,12 @@
 #include <cstdint>
 #include <string>
 #include <system_error>
-#include <utility>
+
+#include <kvstore/sdk/file.hpp>
 
 #include "base/status.hpp"
 
 namespace kvstore {
-
-// Owns a file descriptor. Errors from close() are ignored, because data that must be durable has
-// already been synced.
-struct File {
-  explicit File(int f = -1) : fd(f) {}
-  File(File&& other) noexcept : fd(std::exchange(other.fd, -1)) {}
-  File& operator=(File&& other) noexcept {
-    std::swap(fd, other.fd);
-    return *this;
-  }
-  ~File();
-  int fd;
-};
 
 // Returns an error such as "cannot read /path: <reason>", based on errno.
 Status io_error(const std::string& doing, const std::string& path);
@@ -49,6 +37,6 @@ Status remove_folder(const std::string& path);
 // Renames a file or a folder, and makes the change durable in both directories.
 Status rename_durably(const std::string& from, const std::string& to);
 // Returns true if `path` still leads to the open file or folder.
-bool is_same_file(const File& file, const std::string& path);
+bool is_same_file(const sdk::Fd& file, const std::string& path);
 
 }  // namespace kvstore

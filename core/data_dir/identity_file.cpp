@@ -150,7 +150,7 @@ wire::ClusterId make_cluster_id() {
 Result<DataDirLock> DataDirLock::acquire(const std::string& data_dir) {
   if (Status made = make_durable_directory(data_dir); !made.ok()) return made;
   DataDirLock lock;
-  lock.folder_ = File(::open(data_dir.c_str(), O_PATH | O_CLOEXEC));
+  lock.folder_ = sdk::Fd(::open(data_dir.c_str(), O_PATH | O_CLOEXEC));
   if (Status s = lock.renew(data_dir); !s.ok()) return s;
   if (Status s = check_not_half_emptied(data_dir); !s.ok()) return s;
   return lock;
@@ -158,9 +158,9 @@ Result<DataDirLock> DataDirLock::acquire(const std::string& data_dir) {
 
 Status DataDirLock::renew(const std::string& data_dir) {
   const std::string path = layout::path(data_dir, layout::kLock);
-  file_ = File(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
-  if (file_.fd < 0) return io_error("cannot write to the data directory:", path);
-  if (::flock(file_.fd, LOCK_EX | LOCK_NB) == 0) return Status();
+  file_ = sdk::Fd(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
+  if (file_.get() < 0) return io_error("cannot write to the data directory:", path);
+  if (::flock(file_.get(), LOCK_EX | LOCK_NB) == 0) return Status();
   if (errno != EWOULDBLOCK) return io_error("cannot lock", path);
   return Status(Code::kBusy,
                 fmt::format("another process is using the data directory {}", data_dir));

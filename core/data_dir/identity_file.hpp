@@ -67,7 +67,7 @@ class DataDirLock {
   bool is_in_place(const std::string& data_dir) const { return is_same_file(folder_, data_dir); }
 
  private:
-  File folder_, file_;
+  sdk::Fd folder_, file_;
 };
 
 }  // namespace kvstore

@@ -60,7 +60,8 @@ void on_peer(void* ctx, const kvs_peer_event* e) noexcept {
 
 kvs_status on_handshake(void* ctx, const kvs_handshake* h, kvs_node_id* peer,
                         kvs_error* err) noexcept {
-  if (!has_size(h)) return fill_error(err, invalid("the transport has not set kvs_handshake.struct_size"));
+  if (!has_size(h))
+    return fill_error(err, invalid("the transport has not set kvs_handshake.struct_size"));
   Result<kvs_node_id> id = static_cast<TransportHandle*>(ctx)->events->on_handshake(full_copy(h));
   if (!id) return fill_error(err, id.status());
   *peer = *id;

@@ -1,28 +1,34 @@
 #include "seal/sha256.hpp"
 
+#include <boost/algorithm/hex.hpp>
 #include <openssl/evp.h>
-#include <openssl/sha.h>
 
 #include "base/assert.hpp"
 
 namespace kvstore::seal {
 
+Sha256::Sha256() : hash_(EVP_MD_CTX_new(), EVP_MD_CTX_free) {
+  KVS_ASSERT(hash_ && EVP_DigestInit(hash_.get(), EVP_sha256()) == 1);
+}
+
+void Sha256::add(Bytes data) {
+  KVS_ASSERT(EVP_DigestUpdate(hash_.get(), data.data(), data.size()) == 1);
+}
+
+std::string Sha256::finish() {
+  unsigned char digest[kSha256Bytes];
+  KVS_ASSERT(EVP_DigestFinal(hash_.get(), digest, nullptr) == 1);
+  return std::string(as_bytes(digest, sizeof digest));
+}
+
 std::string sha256(Bytes data) {
-  std::string digest(SHA256_DIGEST_LENGTH, '\0');
-  const int result =
-      EVP_Digest(data.data(), data.size(), reinterpret_cast<unsigned char*>(digest.data()), nullptr,
-                 EVP_sha256(), nullptr);
-  KVS_ASSERT(result == 1);
-  return digest;
+  Sha256 digest;
+  digest.add(data);
+  return digest.finish();
 }
 
 std::string sha256_hex(Bytes data) {
-  std::string text;
-  for (const char c : sha256(data)) {
-    const auto byte = static_cast<unsigned char>(c);
-    for (const int digit : {byte / 16, byte % 16}) text.push_back("0123456789abcdef"[digit]);
-  }
-  return text;
+  return boost::algorithm::hex_lower(sha256(data));
 }
 
 }  // namespace kvstore::seal

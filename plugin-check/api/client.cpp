@@ -8,11 +8,13 @@
 #include <sstream>
 #include <vector>
 
+#include <kvstore/sdk/file.hpp>
+
 #include <fcntl.h>
-#include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/spawn.hpp"
 #include "kit/wait.hpp"
 
 namespace kvstore::check::api {
@@ -51,31 +53,11 @@ std::string excerpt_of(const std::string& path) {
 
 // Starts a program with the guard's descriptor, and with no descriptor of the plugin.
 pid_t spawn(const std::vector<std::string>& words, const std::string& files, int guard_fd) {
-  std::vector<char*> argv;
-  for (const std::string& word : words) argv.push_back(const_cast<char*>(word.c_str()));
-  argv.push_back(nullptr);
-  posix_spawn_file_actions_t actions;
-  ::posix_spawn_file_actions_init(&actions);
-  ::posix_spawn_file_actions_adddup2(&actions, guard_fd, 3);
-  ::posix_spawn_file_actions_addclosefrom_np(&actions, 4);
   const int create = O_WRONLY | O_CREAT | O_TRUNC;
-  ::posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0);
-  ::posix_spawn_file_actions_addopen(&actions, 1, (files + ".out").c_str(), create, 0600);
-  ::posix_spawn_file_actions_addopen(&actions, 2, (files + ".err").c_str(), create, 0600);
-  posix_spawnattr_t attributes;
-  ::posix_spawnattr_init(&attributes);
-  sigset_t all, none;
-  ::sigfillset(&all);
-  ::sigemptyset(&none);
-  ::posix_spawnattr_setsigdefault(&attributes, &all);
-  ::posix_spawnattr_setsigmask(&attributes, &none);
-  ::posix_spawnattr_setflags(
-      &attributes, POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK);
-  pid_t pid = 0;
-  const int error = ::posix_spawn(&pid, argv[0], &actions, &attributes, argv.data(), environ);
-  ::posix_spawnattr_destroy(&attributes);
-  ::posix_spawn_file_actions_destroy(&actions);
-  KIT_REQUIRE(error == 0, "cannot run " + words[0] + ": " + std::strerror(error));
+  const sdk::Fd out = sdk::Fd::open(files + ".out", create, 0600);
+  const sdk::Fd err = sdk::Fd::open(files + ".err", create, 0600);
+  const pid_t pid = Spawn{words, {Spawn::kNull, out.get(), err.get(), guard_fd}}.start();
+  KIT_REQUIRE(pid > 0, "cannot run " + words[0] + ": " + std::strerror(errno));
   return pid;
 }
 

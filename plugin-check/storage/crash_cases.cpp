@@ -8,10 +8,10 @@
 #include <thread>
 
 #include <fcntl.h>
-#include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/spawn.hpp"
 #include "recorded_run.hpp"
 #include "scripts.hpp"
 
@@ -43,20 +43,16 @@ void write_until_killed(Context& c) {
 }
 
 // Runs a child, and kills it `after_ms` after its first call has returned.
-Progress run_and_kill(std::vector<std::string> command, uint64_t after_ms) {
+Progress run_and_kill(const std::vector<std::string>& command, uint64_t after_ms) {
   int pipe_fds[2];
   KIT_REQUIRE(::pipe2(pipe_fds, O_CLOEXEC) == 0, "cannot create a pipe");
-  posix_spawn_file_actions_t actions;
-  posix_spawn_file_actions_init(&actions);
-  posix_spawn_file_actions_adddup2(&actions, pipe_fds[1], STDOUT_FILENO);
-  std::vector<char*> argv;
-  for (std::string& word : command) argv.push_back(word.data());
-  argv.push_back(nullptr);
-  pid_t pid = 0;
-  const int error = ::posix_spawn(&pid, argv[0], &actions, nullptr, argv.data(), environ);
-  posix_spawn_file_actions_destroy(&actions);
+  // The runner kills the whole group of a case that hangs.
+  const pid_t pid = Spawn{.words = command,
+                          .descriptors = {Spawn::kNull, pipe_fds[1], Spawn::kInherited},
+                          .has_own_group = false}
+                        .start();
   ::close(pipe_fds[1]);
-  KIT_REQUIRE(error == 0, "cannot start " + command[0]);
+  KIT_REQUIRE(pid > 0, "cannot start " + command[0]);
   FILE* in = ::fdopen(pipe_fds[0], "r");
   std::thread killer;
   Progress progress;

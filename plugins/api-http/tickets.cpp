@@ -6,6 +6,7 @@
 #include <system_error>
 #include <utility>
 
+#include <boost/algorithm/hex.hpp>
 #include <unistd.h>
 
 namespace kvstore::http {
@@ -13,14 +14,10 @@ namespace {
 
 // kvs_host.random_u64 is predictable, so it cannot make a secret.
 std::string random_ticket() {
-  unsigned char bytes[24];
-  if (::getentropy(bytes, sizeof bytes) != 0)
+  std::string bytes(24, '\0');
+  if (::getentropy(bytes.data(), bytes.size()) != 0)
     throw std::system_error(errno, std::generic_category(), "getentropy");
-  std::string text;
-  for (const unsigned char byte : bytes) {
-    for (const int digit : {byte / 16, byte % 16}) text.push_back("0123456789abcdef"[digit]);
-  }
-  return text;
+  return boost::algorithm::hex_lower(bytes);
 }
 
 // The time does not depend on where the two differ.

@@ -49,7 +49,7 @@ def test_bodies_as_people_write_them():
         node = cluster[0]
         ok(node, "PUT", "/kv/k", b'\xef\xbb\xbf{"text": "one"}', JSON)
         equal(ok(node, "GET", "/kv/k")["value"], "b25l")
-        for body, cause in (('{"ttl": 5, "ttl": 50}', "twice"), ('{"ttl": 5,}', "trailing comma"),
+        for body, cause in (('{"ttl": 5, "ttl": 50}', "twice"), ('{"ttl": 5,}', "unexpected '}'"),
                             ("[" * 9 + "]" * 9, "8 levels")):
             status, document = call(node, "POST", "/leases", body, JSON)
             assert status == 400 and cause in document["error"]["message"], document

@@ -18,11 +18,6 @@ namespace {
 
 constexpr const char* kNameTime = "%Y%m%dT%H%M%S";
 
-std::string format_time(uint64_t ms, const char* format) {
-  const auto text = format_utc(static_cast<int64_t>(ms / 1000), format);
-  return fmt::format("{}.{:03}Z", text.value_or(""), ms % 1000);
-}
-
 // The fields of "REVISION[-REVISION]-TIME...".  Those of a malformed name are arbitrary.
 struct NameFields {
   uint64_t first = 0, second = 0, time_ms = 0;
@@ -150,7 +145,7 @@ bool is_later_than_it_says(const std::vector<ChangeFile>& changes, const BaseFil
 }  // namespace
 
 std::string time_text(uint64_t ms) {
-  return format_time(ms, "%Y-%m-%dT%H:%M:%S");
+  return format_utc_ms(ms);
 }
 
 bool is_cluster_id(Bytes text) {
@@ -166,22 +161,22 @@ bool is_backup_name(Bytes text) {
 }
 
 std::string BaseFile::name() const {
-  return fmt::format("{:012}-{}.snapshot", revision, format_time(time_ms, kNameTime));
+  return fmt::format("{:012}-{}.snapshot", revision, format_utc_ms(time_ms, kNameTime));
 }
 
 std::string ChangeFile::name() const {
   if (has_only_rules())
-    return fmt::format("{:012}-{}.rules", last, format_time(time_ms, kNameTime));
-  return fmt::format("{:012}-{:012}-{}.changes", first, last, format_time(time_ms, kNameTime));
+    return fmt::format("{:012}-{}.rules", last, format_utc_ms(time_ms, kNameTime));
+  return fmt::format("{:012}-{:012}-{}.changes", first, last, format_utc_ms(time_ms, kNameTime));
 }
 
 std::string VerifiedFile::name() const {
   return fmt::format("{:012}-{:012}-{}.verified", base_revision, last,
-                     format_time(base_time_ms, kNameTime));
+                     format_utc_ms(base_time_ms, kNameTime));
 }
 
 std::string ManifestFile::name() const {
-  return fmt::format("{:012}-{}.manifest", number, format_time(time_ms, kNameTime));
+  return fmt::format("{:012}-{}.manifest", number, format_utc_ms(time_ms, kNameTime));
 }
 
 uint64_t Chain::last_revision() const {

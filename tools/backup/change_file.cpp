@@ -9,8 +9,8 @@
 #include <zlib.h>
 
 #include "base/codec.hpp"
-#include "common/digest.hpp"
 #include "seal/sealed_file.hpp"
+#include "seal/sha256.hpp"
 
 namespace kvstore::backup {
 namespace {
@@ -103,7 +103,7 @@ struct ChangeWriter::State {
   std::vector<uint8_t> workspace = std::vector<uint8_t>(ISAL_DEF_LVL1_DEFAULT);
   std::string pending;  // records that are not yet compressed
   std::string buffer = std::string(kPieceBytes, '\0');
-  tools::Digest hash;
+  seal::Sha256 hash;
   Status status;  // the first error
   uint64_t first = 0, changes = 0;
   bool with_rules = false;
@@ -158,7 +158,7 @@ Result<ChangeFile> ChangeWriter::finish(uint64_t last, uint64_t time_ms) {
   Encoder encoder(&trailer);
   encoder.u8(kTrailer);
   for (const uint64_t n : {last, time_ms, state.changes}) encoder.varint(n);
-  encoder.bytes(std::exchange(state.hash, tools::Digest()).finish());
+  encoder.bytes(std::exchange(state.hash, seal::Sha256()).finish());
   Status status = state.add_record(trailer);
   state.stream.end_of_stream = 1;
   if (status.ok()) status = state.compress_pending();
@@ -196,7 +196,7 @@ struct ChangeReader::State {
   seal::FileReader decrypter;
   z_stream stream{};
   std::string start, records, buffer = std::string(kPieceBytes, '\0');
-  tools::Digest hash;
+  seal::Sha256 hash;
   bool has_header = false, has_trailer = false, stream_ended = false;
   uint64_t revision = 0, changes = 0;
   bool expects_rules = false;

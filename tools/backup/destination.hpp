@@ -11,7 +11,7 @@
 
 namespace kvstore::backup {
 
-using tools::ByteSink, tools::Descriptor, tools::file_error, tools::kPieceBytes, tools::ScratchFile;
+using tools::ByteSink, sdk::Fd, tools::file_error, tools::kPieceBytes, tools::ScratchFile;
 
 // The end of the name of a file that put() has not completed.
 inline constexpr Bytes kPartSuffix = ".part";

@@ -50,7 +50,7 @@ Status Directory::copy(int fd, const std::string& name, ByteSink sink) {
 
 Status Directory::read(const std::string& path, ByteSink sink) {
   const fs::path full = root_ / path;
-  const Descriptor fd(::open(full.c_str(), O_RDONLY | O_CLOEXEC));
+  const sdk::Fd fd(::open(full.c_str(), O_RDONLY | O_CLOEXEC));
   return fd.get() < 0 ? file_error(full) : copy(fd.get(), full, sink);
 }
 
@@ -58,7 +58,7 @@ Status Directory::write(const std::string& path, const ScratchFile& file) {
   const fs::path full = root_ / path;
   if (Status s = check_mounted(root_, mount_point_); !s.ok()) return s;
   if (Status s = tools::make_folders(full.parent_path()); !s.ok()) return s;
-  const Descriptor fd(::open(full.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+  const sdk::Fd fd(::open(full.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
   if (fd.get() < 0) return file_error(full);
   const auto append = [&](Bytes piece) { return tools::write_all(fd.get(), full, piece); };
   if (Status s = copy(file.fd(), "temporary file", append); !s.ok()) return s;

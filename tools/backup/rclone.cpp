@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <csignal>
+#include <cstdlib>
 #include <set>
 
 #include <kvstore/sdk/text/ascii.hpp>
@@ -11,9 +12,10 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 #include <poll.h>
-#include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include "base/spawn.hpp"
 
 namespace kvstore::backup {
 namespace {
@@ -73,58 +75,30 @@ std::string without_secrets(std::string text) {
 }
 
 struct Pipe {
-  Descriptor read, write;
+  sdk::Fd read, write;
 
   bool open() {
     int ends[2];
     if (::pipe2(ends, O_CLOEXEC) != 0) return false;
-    read = Descriptor(ends[0]);
-    write = Descriptor(ends[1]);
+    read = sdk::Fd(ends[0]);
+    write = sdk::Fd(ends[1]);
     return true;
   }
 };
 
 // The child has its own process group, so that Ctrl-C does not end the last upload.
-Result<pid_t> spawn_rclone(std::vector<std::string>& arguments, bool has_bucket, int in, int out,
+Result<pid_t> spawn_rclone(std::vector<std::string> arguments, bool has_bucket, int in, int out,
                            int err) {
-  // Otherwise each upload to S3 needs the right to create the bucket.  An earlier value wins.
-  std::string no_check = "RCLONE_S3_NO_CHECK_BUCKET=true";
   // The file has a temporary name already, and a second one would never be pruned.
   std::string in_place = "RCLONE_INPLACE=true";
   std::vector<char*> variables{in_place.data()};
-  for (char** variable = environ; *variable != nullptr; ++variable) variables.push_back(*variable);
-  if (has_bucket) variables.push_back(no_check.data());
-  variables.push_back(nullptr);
-  std::string program = "rclone";
-  std::vector<char*> pointers{program.data()};
-  for (std::string& argument : arguments) pointers.push_back(argument.data());
-  pointers.push_back(nullptr);
-  posix_spawn_file_actions_t actions;
-  ::posix_spawn_file_actions_init(&actions);
-  if (in >= 0) {
-    ::posix_spawn_file_actions_adddup2(&actions, in, STDIN_FILENO);
-  } else {
-    ::posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-  }
-  ::posix_spawn_file_actions_adddup2(&actions, out, STDOUT_FILENO);
-  ::posix_spawn_file_actions_adddup2(&actions, err, STDERR_FILENO);
-  ::posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
-  posix_spawnattr_t attributes;
-  sigset_t none, all;
-  ::sigfillset(&all);
-  ::sigemptyset(&none);
-  ::posix_spawnattr_init(&attributes);
-  ::posix_spawnattr_setsigmask(&attributes, &none);
-  ::posix_spawnattr_setsigdefault(&attributes, &all);
-  ::posix_spawnattr_setflags(
-      &attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP);
-  pid_t pid = 0;
-  const int error =
-      ::posix_spawnp(&pid, "rclone", &actions, &attributes, pointers.data(), variables.data());
-  ::posix_spawnattr_destroy(&attributes);
-  ::posix_spawn_file_actions_destroy(&actions);
-  if (error == 0) return pid;
-  errno = error;
+  // Otherwise each upload to S3 needs the right to create the bucket.
+  std::string no_check = "RCLONE_S3_NO_CHECK_BUCKET=true";
+  if (has_bucket && std::getenv("RCLONE_S3_NO_CHECK_BUCKET") == nullptr)
+    variables.push_back(no_check.data());
+  arguments.insert(arguments.begin(), "rclone");
+  const pid_t pid = Spawn{arguments, {in, out, err}, variables, /*searches_path=*/true}.start();
+  if (pid > 0) return pid;
   return Status(Code::kIo,
                 file_error("cannot run rclone").message() + ": install the package rclone");
 }
@@ -189,11 +163,11 @@ Status Rclone::run(const std::string& subject, std::vector<std::string> argument
   if (!out.open() || !err.open()) return file_error("a pipe for rclone");
   if (input != nullptr) ::lseek(input->fd(), 0, SEEK_SET);
   const Result<pid_t> pid =
-      spawn_rclone(arguments, has_bucket_, input != nullptr ? input->fd() : -1, out.write.get(),
-                   err.write.get());
+      spawn_rclone(arguments, has_bucket_, input != nullptr ? input->fd() : Spawn::kNull,
+                   out.write.get(), err.write.get());
   if (!pid) return pid.status();
-  out.write = Descriptor();
-  err.write = Descriptor();
+  out.write = sdk::Fd();
+  err.write = sdk::Fd();
   std::string errors;
   const Status status = read_pipes(out.read.get(), err.read.get(), cancelled(), output, &errors);
   if (!status.ok() && input != nullptr) interrupt_upload(*pid);

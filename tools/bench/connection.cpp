@@ -32,8 +32,7 @@ Connection::Outcome Connection::try_addresses() {
 
 bool Connection::begin_connect() {
   const sdk::SocketAddress& address = server_.addresses[address_];
-  fd_ = tools::Descriptor(
-      ::socket(address.storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+  fd_ = sdk::Fd(::socket(address.storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
   if (fd_.get() < 0) return false;
   const int one = 1;
   ::setsockopt(fd_.get(), IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
@@ -184,7 +183,7 @@ Connection::Outcome Connection::fail(Outcome outcome) {
 void Connection::close() {
   if (state_ == State::kConnecting) address_ = (address_ + 1) % server_.addresses.size();
   tls_.reset();
-  fd_ = tools::Descriptor();
+  fd_ = sdk::Fd();
   state_ = State::kClosed;
 }
 

@@ -72,7 +72,7 @@ class Connection {
   size_t untried_ = 0;  // addresses left to try while connecting
   int epoll_fd_;
   uint32_t tag_;
-  tools::Descriptor fd_;
+  sdk::Fd fd_;
   State state_ = State::kClosed;
   std::string head_;
   std::string_view body_;

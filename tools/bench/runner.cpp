@@ -78,8 +78,8 @@ void Runner::count_unfinished(uint64_t now) {
 }
 
 std::optional<std::string> Runner::prepare() {
-  epoll_fd_ = tools::Descriptor(::epoll_create1(EPOLL_CLOEXEC));
-  timer_fd_ = tools::Descriptor(::timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC));
+  epoll_fd_ = sdk::Fd(::epoll_create1(EPOLL_CLOEXEC));
+  timer_fd_ = sdk::Fd(::timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC));
   epoll_event event{};
   event.events = EPOLLIN | EPOLLET;
   event.data.u32 = kTimerTag;

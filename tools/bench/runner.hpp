@@ -56,7 +56,7 @@ class Runner {
   std::vector<char> buffer_;
   Request request_;
   Results* results_ = nullptr;
-  tools::Descriptor epoll_fd_, timer_fd_;
+  sdk::Fd epoll_fd_, timer_fd_;
   uint64_t armed_ns_ = 0, next_tick_ns_ = 0, started_ns_ = 0;
   uint64_t last_connected_ns_ = 0;  // when some connection was last open; 0: never
   uint64_t last_response_ns_ = 0;

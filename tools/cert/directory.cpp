@@ -77,7 +77,7 @@ std::string read_file(const fs::path& path) {
 }
 
 Directory::Directory(fs::path path) : path_(std::move(path)) {
-  lock_ = tools::Descriptor(::open(path_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  lock_ = sdk::Fd(::open(path_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (lock_.get() < 0 && errno == ENOENT) {
     throw Failure(path_.string() + " does not exist: run 'cert init' first, or pass --dir");
   }

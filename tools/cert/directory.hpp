@@ -70,7 +70,7 @@ class Directory {
   void write(const std::filesystem::path& path, const std::string& content);
 
   const std::filesystem::path path_;
-  tools::Descriptor lock_;
+  sdk::Fd lock_;
   std::vector<Authority> authorities_;  // oldest first; two during a rotation
   std::vector<Holder> holders_;         // sorted by name
   std::vector<Certificate> issued_;     // all certificates that have not expired

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include <arpa/inet.h>
+#include <boost/algorithm/hex.hpp>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
@@ -33,10 +34,7 @@ std::string_view text_of(const ASN1_STRING* text) {
 }
 
 std::string to_hex(std::string_view bytes) {
-  constexpr char kDigits[] = "0123456789abcdef";
-  std::string out;
-  for (const char c : bytes) out += {kDigits[(c >> 4) & 15], kDigits[c & 15]};
-  return out;
+  return boost::algorithm::hex_lower(std::string(bytes));
 }
 
 bool is_ip_address(const std::string& text) {

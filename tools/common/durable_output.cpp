@@ -32,7 +32,7 @@ void remove_on_signal(const char* path) {
   }
 }
 
-std::string link_to(const Descriptor& fd) {
+std::string link_to(const sdk::Fd& fd) {
   return "/proc/self/fd/" + std::to_string(fd.get());
 }
 
@@ -69,11 +69,11 @@ Status DurableOutput::open(mode_t mode) {
   if (leaves_nothing_) {
     // A file without a name vanishes even after SIGKILL, but network file systems have none.
     const std::filesystem::path folder = std::filesystem::path(temporary_).parent_path() / ".";
-    fd_ = Descriptor(::open(folder.c_str(), O_WRONLY | O_TMPFILE | O_CLOEXEC, mode));
+    fd_ = sdk::Fd(::open(folder.c_str(), O_WRONLY | O_TMPFILE | O_CLOEXEC, mode));
     if (::access(link_to(fd_).c_str(), F_OK) == 0) return Status();
     remove_on_signal(temporary_.c_str());
   }
-  fd_ = Descriptor(::open(temporary_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode));
+  fd_ = sdk::Fd(::open(temporary_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode));
   has_name_ = fd_.get() >= 0;
   return has_name_ ? Status() : file_error(path_);
 }

@@ -36,7 +36,7 @@ class DurableOutput {
   const std::string path_, temporary_;
   const uint64_t reserve_bytes_;
   bool leaves_nothing_ = false;
-  Descriptor fd_;
+  sdk::Fd fd_;
   bool has_name_ = false;  // the file is at temporary_
 };
 

@@ -18,17 +18,6 @@
 
 namespace kvstore::tools {
 
-Descriptor::Descriptor(Descriptor&& other) noexcept : fd_(std::exchange(other.fd_, -1)) {}
-
-Descriptor& Descriptor::operator=(Descriptor&& other) noexcept {
-  std::swap(fd_, other.fd_);
-  return *this;
-}
-
-Descriptor::~Descriptor() {
-  if (fd_ >= 0) ::close(fd_);
-}
-
 Status file_error(const std::string& name) {
   const int error = errno;
   const Code code = error == ENOENT                      ? Code::kNotFound
@@ -61,7 +50,7 @@ Result<ScratchFile> ScratchFile::create() {
   const std::string folder = temporary_folder();
   std::string name = "temporary file in " + folder + " (TMPDIR)";
   std::string path = folder + "/kvstore-backup.XXXXXX";
-  Descriptor fd(::mkostemp(path.data(), O_CLOEXEC | O_APPEND));
+  sdk::Fd fd(::mkostemp(path.data(), O_CLOEXEC | O_APPEND));
   if (fd.get() < 0 || ::unlink(path.c_str()) != 0) return file_error(name);
   return ScratchFile(std::move(fd), std::move(name));
 }
@@ -76,7 +65,7 @@ Result<ScratchFile> ScratchFile::create_encrypted() {
 
 Result<ScratchFile> ScratchFile::create_in_memory() {
   std::string name = "temporary file in memory";
-  Descriptor fd(::memfd_create("kvstore", MFD_CLOEXEC));
+  sdk::Fd fd(::memfd_create("kvstore", MFD_CLOEXEC));
   if (fd.get() < 0 || ::fcntl(fd.get(), F_SETFL, O_APPEND) != 0) return file_error(name);
   return ScratchFile(std::move(fd), std::move(name));
 }

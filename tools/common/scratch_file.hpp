@@ -1,10 +1,12 @@
-// File descriptors, and temporary files in which data is completed before it is stored.
+// Reads and writes files, and has temporary files in which data is completed before it is stored.
 #pragma once
 
 #include <cstdint>
 #include <map>
 #include <string>
 #include <utility>
+
+#include <kvstore/sdk/file.hpp>
 
 #include "base/bytes.hpp"
 #include "base/function_ref.hpp"
@@ -17,19 +19,6 @@ inline constexpr size_t kPieceBytes = 256 << 10;
 
 // Receives the next bytes of a file.  An error stops the caller, which returns it.
 using ByteSink = FunctionRef<Status(Bytes piece)>;
-
-// Owns a file descriptor, unless it is negative.
-class Descriptor {
- public:
-  explicit Descriptor(int fd = -1) : fd_(fd) {}
-  Descriptor(Descriptor&& other) noexcept;
-  Descriptor& operator=(Descriptor&& other) noexcept;
-  ~Descriptor();
-  int get() const { return fd_; }
-
- private:
-  int fd_;
-};
 
 // Returns the error in errno: NOT_FOUND, NO_SPACE or IO.  The message starts with `name`.
 Status file_error(const std::string& name);
@@ -57,12 +46,12 @@ class ScratchFile {
   int fd() const { return fd_.get(); }
 
  private:
-  ScratchFile(Descriptor fd, std::string name) : fd_(std::move(fd)), name_(std::move(name)) {}
+  ScratchFile(sdk::Fd fd, std::string name) : fd_(std::move(fd)), name_(std::move(name)) {}
 
   // Encrypts or decrypts the bytes of the file at `offset`.
   void apply_key(uint64_t offset, char* data, size_t bytes) const;
 
-  Descriptor fd_;
+  sdk::Fd fd_;
   std::string name_;  // for messages
   uint64_t bytes_ = 0;
   std::string key_;  // empty: the file is not encrypted

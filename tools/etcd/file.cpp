@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/codec.hpp"
-#include "common/digest.hpp"
+#include "seal/sha256.hpp"
 
 namespace kvstore::etcd {
 namespace {
@@ -18,13 +18,13 @@ constexpr uint64_t kSectorBytes = 512;
 constexpr size_t kVersionBytesShown = 32;
 
 Status check_digest(int fd, uint64_t data_bytes) {
-  tools::Digest digest;
+  seal::Sha256 digest;
   std::string stored;
   Status read = tools::read_all(fd, "cannot read the file", [&](Bytes piece) {
     const Bytes data = piece.substr(0, data_bytes);
     data_bytes -= data.size();
     digest.add(data);
-    stored += piece.substr(data.size(), tools::kDigestBytes - stored.size());
+    stored += piece.substr(data.size(), seal::kSha256Bytes - stored.size());
     return Status();
   });
   if (!read.ok()) return read;
@@ -58,7 +58,7 @@ std::optional<std::string> find_file(const std::string& path) {
   if (std::filesystem::is_regular_file(database, ignored)) return database;
   // Opening and closing a pipe would end its writer.
   if (!std::filesystem::is_regular_file(path, ignored)) return std::nullopt;
-  const tools::Descriptor fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  const sdk::Fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   return Bolt::has_magic(fd.get()) ? std::optional(path) : std::nullopt;
 }
 
@@ -68,12 +68,12 @@ Result<File> File::open(int fd) {
     return Status(Code::kBusy,
                   "etcd is using this file: stop etcd, or use a file from 'etcdctl snapshot save'");
   }
-  tools::Descriptor own(::fcntl(fd, F_DUPFD_CLOEXEC, 0));
+  sdk::Fd own(::fcntl(fd, F_DUPFD_CLOEXEC, 0));
   struct stat info {};
   if (own.get() < 0 || ::fstat(fd, &info) != 0) return tools::file_error("cannot open the file");
   const auto bytes = static_cast<uint64_t>(info.st_size);
-  const bool is_snapshot = bytes % kSectorBytes == tools::kDigestBytes;
-  const uint64_t data_bytes = bytes - (is_snapshot ? tools::kDigestBytes : 0);
+  const bool is_snapshot = bytes % kSectorBytes == seal::kSha256Bytes;
+  const uint64_t data_bytes = bytes - (is_snapshot ? seal::kSha256Bytes : 0);
   Result<Bolt> bolt = Bolt::open(own.get(), data_bytes);
   Status status = bolt.status();
   if (status.ok() && is_snapshot) status = check_digest(fd, data_bytes);

@@ -32,10 +32,10 @@ class File {
   Result<uint64_t> applied_index() const;
 
  private:
-  File(tools::Descriptor fd, Bolt bolt, uint64_t bytes, bool is_snapshot)
+  File(sdk::Fd fd, Bolt bolt, uint64_t bytes, bool is_snapshot)
       : fd_(std::move(fd)), bolt_(std::move(bolt)), bytes_(bytes), is_snapshot_(is_snapshot) {}
 
-  tools::Descriptor fd_;
+  sdk::Fd fd_;
   Bolt bolt_;
   uint64_t bytes_;
   bool is_snapshot_;

@@ -2,8 +2,8 @@
 
 #include <crypt.h>
 
-#include "common/digest.hpp"
 #include "kv/auth/records.hpp"
+#include "seal/sha256.hpp"
 
 namespace kvstore::etcd {
 
@@ -19,7 +19,7 @@ Result<std::string> hash_password(const std::string& password) {
 }
 
 Result<uint64_t> write_snapshot(Export* database, tools::ByteSink sink) {
-  tools::Digest digest;
+  seal::Sha256 digest;
   uint64_t bytes = 0;
   for (std::string piece;; piece.clear()) {
     const Result<bool> more = database->next(&piece);

@@ -173,7 +173,7 @@ std::optional<std::vector<WalFile>> find_wal(const std::string& database) {
   for (fs::directory_iterator it(path.parent_path().parent_path() / "wal", error), end;
        !error && it != end; it.increment(error)) {
     const auto read = [name = it->path().string()](tools::ByteSink sink) {
-      const tools::Descriptor fd(::open(name.c_str(), O_RDONLY | O_CLOEXEC));
+      const sdk::Fd fd(::open(name.c_str(), O_RDONLY | O_CLOEXEC));
       return fd.get() < 0 ? tools::file_error(name) : tools::read_all(fd.get(), name, sink);
     };
     files.push_back({it->path().filename().string(), read});
@@ -187,7 +187,7 @@ std::optional<std::vector<WalFile>> find_wal(int fd, std::span<const ArchivedFil
   constexpr Bytes kDatabase = "snap/db";
   if (!database.name.ends_with(kDatabase)) return std::nullopt;
   const std::string folder = database.name.substr(0, database.name.rfind(kDatabase)) + "wal/";
-  const auto own = std::make_shared<tools::Descriptor>(::fcntl(fd, F_DUPFD_CLOEXEC, 0));
+  const auto own = std::make_shared<sdk::Fd>(::fcntl(fd, F_DUPFD_CLOEXEC, 0));
   std::vector<WalFile> found;
   for (const ArchivedFile& file : files) {
     if (!file.name.starts_with(folder)) continue;

@@ -85,7 +85,7 @@ Result<KeptPassword> keep_password_in(const std::string& directory, const std::s
   const std::string folder = *root + "/" + standby_id;
   if (Status s = tools::make_folders(folder); !s.ok()) return s;
   // A second mirror must not replace the password of the first.
-  const tools::Descriptor lock(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  const sdk::Fd lock(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   ::flock(lock.get(), LOCK_EX);
   backup::Directory files(folder);
   KeptPassword password{folder + "/" + kPasswordFile, ""};

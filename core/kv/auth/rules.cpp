@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <bit>
 
+#include <fmt/format.h>
+
 namespace kvstore::kv::auth {
 namespace {
 
@@ -10,14 +12,13 @@ constexpr size_t kQuotedBytesMax = 128;
 
 // Returns a key in quotes, as printable ASCII.
 std::string quote_key(Bytes key) {
-  static constexpr char kDigits[] = "0123456789abcdef";
   std::string out = "'";
   for (const char c : key.substr(0, kQuotedBytesMax)) {
     const auto byte = static_cast<unsigned char>(c);
     if (byte >= ' ' && byte <= '~' && c != '\\')
       out += c;
     else
-      out += {'\\', 'x', kDigits[byte >> 4], kDigits[byte & 15]};
+      out += fmt::format("\\x{:02x}", byte);
   }
   return out + (key.size() > kQuotedBytesMax ? "...'" : "'");
 }

@@ -38,9 +38,9 @@ Status set_etcd_folder_aside(const std::string& data_dir) {
   const std::string folder = layout::path(data_dir, layout::kEtcdFolder);
   std::error_code ignored;
   if (!std::filesystem::is_directory(folder, ignored)) return Status();
-  const File database(
+  const sdk::Fd database(
       ::open(layout::path(data_dir, layout::kEtcdDatabase).c_str(), O_RDONLY | O_CLOEXEC));
-  if (database.fd >= 0 && ::flock(database.fd, LOCK_SH | LOCK_NB) != 0)
+  if (database.get() >= 0 && ::flock(database.get(), LOCK_SH | LOCK_NB) != 0)
     return {Code::kBusy, fmt::format("etcd is using {}: stop it first", folder)};
   std::string aside;
   for (int number = 1; aside.empty() || std::filesystem::exists(aside, ignored); ++number)

@@ -19,9 +19,9 @@ void FileKeeper::check(uint64_t now_ms) {
   for (Kept& kept : files_) {
     const std::string path = layout::path(data_dir_, kept.name);
     if (is_same_file(kept.file, path)) continue;
-    if (File newer(::open(path.c_str(), O_RDONLY | O_CLOEXEC)); newer.fd >= 0) {
+    if (sdk::Fd newer(::open(path.c_str(), O_RDONLY | O_CLOEXEC)); newer.get() >= 0) {
       kept = {kept.name, std::move(newer)};
-    } else if (kept.file.fd < 0 || !layout::lacks(data_dir_, kept.name)) {
+    } else if (kept.file.get() < 0 || !layout::lacks(data_dir_, kept.name)) {
       continue;
     } else if (kept.missing_since_ms == 0) {
       kept.missing_since_ms = now_ms;
@@ -36,7 +36,8 @@ void FileKeeper::check(uint64_t now_ms) {
 
 Status FileKeeper::write_again(const Kept& kept) {
   if (Bytes(kept.name) == layout::kLock) return lock_->renew(data_dir_);
-  const Result<std::string> text = read_whole_file(fmt::format("/proc/self/fd/{}", kept.file.fd));
+  const Result<std::string> text =
+      read_whole_file(fmt::format("/proc/self/fd/{}", kept.file.get()));
   return text ? write_durable_file(data_dir_, kept.name, *text) : text.status();
 }
 

@@ -26,7 +26,7 @@ class FileKeeper {
  private:
   struct Kept {
     const char* name;
-    File file = File();  // the newest version, which stays readable after its deletion
+    sdk::Fd file = sdk::Fd();  // the newest version, which stays readable after its deletion
     uint64_t missing_since_ms = 0;
   };
   Status write_again(const Kept& kept);

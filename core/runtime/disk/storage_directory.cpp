@@ -41,11 +41,11 @@ struct StorageMarker {
 // Returns nullopt if the directory has no marker.
 Result<std::optional<StorageMarker>> read_storage_marker(const std::string& dir) {
   const std::string path = dir + "/" KVS_STORAGE_MARKER;
-  const File file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  if (file.fd < 0 && errno == ENOENT) return std::optional<StorageMarker>();
-  if (file.fd < 0) return io_error("cannot open", path);
+  const sdk::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  if (file.get() < 0 && errno == ENOENT) return std::optional<StorageMarker>();
+  if (file.get() < 0) return io_error("cannot open", path);
   std::string text(kMarkerBytesMax, '\0');
-  const ssize_t size = ::read(file.fd, text.data(), text.size());
+  const ssize_t size = ::read(file.get(), text.data(), text.size());
   if (size < 0 && errno == EIO) return corrupt(io_error("cannot read", path).message());
   if (size < 0) return io_error("cannot read", path);
   text.resize(static_cast<size_t>(size));
@@ -128,9 +128,9 @@ Status StorageDirectory::check_in_place() const {
 
 // The lock is on the directory itself, so the plugin's backend may use any file name for its own.
 Status StorageDirectory::lock() {
-  lock_ = File(::open(path_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (lock_.fd < 0) return io_error("cannot open", path_);
-  if (::flock(lock_.fd, LOCK_EX | LOCK_NB) == 0) return Status();
+  lock_ = sdk::Fd(::open(path_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (lock_.get() < 0) return io_error("cannot open", path_);
+  if (::flock(lock_.get(), LOCK_EX | LOCK_NB) == 0) return Status();
   if (errno != EWOULDBLOCK) return io_error("cannot lock", path_);
   return {Code::kBusy, fmt::format("another instance is using {}", path_)};
 }

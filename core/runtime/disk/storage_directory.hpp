@@ -63,7 +63,7 @@ class StorageDirectory {
   uint32_t format_ = 0;  // of the marker after finish_open()
   bool is_new_ = false;
   bool is_outdated_ = false;
-  File lock_;
+  sdk::Fd lock_;
 };
 
 }  // namespace kvstore::node::runtime

@@ -179,8 +179,8 @@ class ReplicaSalvage {
         });
     if (!read.ok()) return read;
     if (encrypter) out << encrypter->finish();
-    const File written(::open(file_.c_str(), O_RDONLY | O_CLOEXEC));
-    return check_output(out.flush() && ::fsync(written.fd) == 0);
+    const sdk::Fd written(::open(file_.c_str(), O_RDONLY | O_CLOEXEC));
+    return check_output(out.flush() && ::fsync(written.get()) == 0);
   }
 
   bool is_host_only(const kv::AppliedMark& mark) const {

@@ -68,10 +68,10 @@ class Salvage {
     if (*fs::relative(file, source_, error).begin() != "..")
       return invalid(file.string() + " must be outside the data directory");
     // DataDirLock would need write access.
-    lock_ = File(::open(layout::path(source_, layout::kLock).c_str(), O_RDONLY | O_CLOEXEC));
-    if (lock_.fd < 0 && errno != ENOENT) return io_error("cannot read the lock of", source_);
-    if (lock_.fd >= 0 &&
-        ::flock(lock_.fd, (request_.is_in_place ? LOCK_EX : LOCK_SH) | LOCK_NB) != 0)
+    lock_ = sdk::Fd(::open(layout::path(source_, layout::kLock).c_str(), O_RDONLY | O_CLOEXEC));
+    if (lock_.get() < 0 && errno != ENOENT) return io_error("cannot read the lock of", source_);
+    if (lock_.get() >= 0 &&
+        ::flock(lock_.get(), (request_.is_in_place ? LOCK_EX : LOCK_SH) | LOCK_NB) != 0)
       return {Code::kBusy, "a node is using " + source_ + ": stop it first"};
     if (Status s = check_identity(options_, process_.name, node_); !s.ok()) return s;
     if (Status s = keys_.open(source_, &node_, process_.master_keys); !s.ok()) return s;
@@ -216,7 +216,7 @@ class Salvage {
   const SalvageReport& report_;
   const std::string source_ = process_.replica.data_dir;
   ReplicaOptions options_;  // of `default`, in the directory that is changed
-  File lock_;
+  sdk::Fd lock_;
   IdentityFile node_;
   KeyringFile keys_;
   Result<ReplicaFiles> files_ = ReplicaFiles();

@@ -20,14 +20,14 @@ namespace fs = std::filesystem;
 
 constexpr size_t kCopiedPieceBytes = 1 << 20, kDiskBlockBytes = 4096;
 
-bool read_exactly(const File& file, uint64_t offset, std::span<char> out) {
-  return std::cmp_equal(::pread(file.fd, out.data(), out.size(), static_cast<off_t>(offset)),
+bool read_exactly(const sdk::Fd& file, uint64_t offset, std::span<char> out) {
+  return std::cmp_equal(::pread(file.get(), out.data(), out.size(), static_cast<off_t>(offset)),
                         out.size());
 }
 
 Status copy_readable_blocks(const fs::path& from, const fs::path& to) {
-  const File in(::open(from.c_str(), O_RDONLY | O_CLOEXEC));
-  if (in.fd < 0) return io_error("cannot read", from);
+  const sdk::Fd in(::open(from.c_str(), O_RDONLY | O_CLOEXEC));
+  if (in.get() < 0) return io_error("cannot read", from);
   std::ofstream out(to, std::ios::binary);
   std::vector<char> piece;
   for (uint64_t at = 0, size = fs::file_size(from); at < size && out; at += piece.size()) {

@@ -56,8 +56,8 @@ Status with_path(const RestoreFile& file, const Status& why) {
 // Passes the plaintext of a file to `sink`, until the file ends or is_done() returns true.
 Status read_plaintext(const std::string& path, const seal::KeyPtr& key, seal::FileReader::Sink sink,
                       FunctionRef<bool()> is_done) {
-  const File file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  if (file.fd < 0) return io_error("cannot read", path);
+  const sdk::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  if (file.get() < 0) return io_error("cannot read", path);
   seal::FileReader decrypter(key, "encryption.restore_key");
   bool is_sinks_error = false;
   const auto feed = [&](Bytes plaintext) {
@@ -67,7 +67,7 @@ Status read_plaintext(const std::string& path, const seal::KeyPtr& key, seal::Fi
   };
   std::string piece(kPieceBytes, '\0');
   while (!is_done()) {
-    const ssize_t n = ::read(file.fd, piece.data(), piece.size());
+    const ssize_t n = ::read(file.get(), piece.data(), piece.size());
     if (n < 0 && errno == EINTR) continue;
     if (n < 0) return io_error("cannot read", path);
     const Bytes got = Bytes(piece).substr(0, static_cast<size_t>(n));

@@ -11,8 +11,6 @@
 namespace kvstore::http {
 namespace {
 
-constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
-
 // Returns true if the content of a string needs neither decoding nor UTF-8 validation.
 bool is_plain_ascii(std::string_view text) {
   // Bytes outside ASCII are negative.
@@ -30,7 +28,7 @@ size_t string_token_bytes(std::string_view text) {
 }  // namespace
 
 JsonScanner::JsonScanner(std::string_view body) : body_(body), rest_(body) {
-  accept_word(kByteOrderMark);
+  accept_word(sdk::kByteOrderMark);
 }
 
 bool JsonScanner::accept(char c) {
@@ -103,18 +101,18 @@ std::string_view JsonScanner::take_bytes(size_t count) {
 // the current token, so it only builds what the caller has already accepted.
 ApiError JsonScanner::syntax_error() const {
   size_t position = body_.size() - rest_.size();
-  std::string message;
+  std::string cause = "a NUL byte";
   try {
     const auto unused = nlohmann::json::parse(body_);
     ++position;  // nlohmann has taken a NUL for the end
   } catch (const nlohmann::json::parse_error& e) {
     position = e.byte;
-    message = e.what();
-  } catch (const nlohmann::json::out_of_range&) {
-    // The number that ends at `position` is too large.
+    cause = sdk::json_error_cause(e.what());
+  } catch (const nlohmann::json::out_of_range& e) {
+    cause = sdk::json_error_cause(e.what());  // the number ends at `position`
   }
-  return bad_request("the body is not valid JSON (at byte " + std::to_string(position) + "): " +
-                     sdk::json_input::cause("it", body_, body_.substr(0, position), message));
+  return bad_request("the body is not valid JSON (at byte " + std::to_string(position) +
+                     "): " + cause);
 }
 
 }  // namespace kvstore::http

@@ -131,10 +131,8 @@ def test_a_root_password_that_is_not_utf8():
 
 def test_causes_in_the_configuration():
     with shell() as sh:
-        for content, cause in [('{}\0{"auth":{}}', "column 3: not valid JSON: a NUL byte"),
-                               ('{"history":{"keep_ms":24h}}', "a number with a unit needs double"),
-                               ('{"bootstrap":True}', "lower case"), ("[auth]\n", "not TOML"),
-                               ('{node_id:"a"}', "keys and strings need double quotes"),
+        for content, cause in [('{}\0{"auth":{}}', "column 3: the file is not valid JSON in UTF-8: a NUL byte"),
+                               ('{"history":{"keep_ms":24h}}', "column 25: the file is not valid JSON"),
                                ('{"auth":null}', "got null\n")]:
             sh.check("--config", sh.file(content), code=2, text=cause)
         for flag, cause in [("--set=history.keep_ms=24H", "the units are"),
@@ -160,8 +158,8 @@ def test_causes_in_requests():
         client.fails("namespace put a/ --bytes-max 1G", 2, "write GB or GiB")
         client.fails(f"member add n9 http://{address}", 5, "remove http://")
         for path, body, cause in [("txn", b'{"then":[]}\0{', "a NUL byte"),
-                                  ("txn", b'{"then":[],}', "trailing comma"),
-                                  ("batch", "{}".encode("utf-16"), "UTF-16"),
+                                  ("txn", b'{"then":[],}', "unexpected '}'"),
+                                  ("batch", "{}".encode("utf-16"), "not valid JSON"),
                                   ("leases", b'{"ttl":5}\0', "a NUL byte"),
                                   ("leases", b'{"ttl":"1H"}', "the units are")]:
             status, text = node.http("POST", "/api/v1/" + path, body, {"Content-Type": "application/json"})

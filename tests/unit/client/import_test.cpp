@@ -175,7 +175,7 @@ TEST_CASE("a malformed transaction file is not sent") {
     return run_cli({"--server", server.url(), "txn", "-"}, text).err;
   };
   CHECK(error("{\"then\": [{},\n]}")
-            .find("line 2, column 1: not valid JSON: remove the trailing comma") !=
+            .find("line 2, column 1: the file is not valid JSON in UTF-8: unexpected ']'") !=
         std::string::npos);
   CHECK(error(R"({"then": [], "then": []})").find("appears twice") != std::string::npos);
   CHECK(server.requests().empty());

@@ -129,7 +129,7 @@ TEST_CASE("the http port goes to the first api-http, which is added when there i
 TEST_CASE("JSON syntax errors report their position") {
   CHECK(fault("{\n  \"node_id\": nope\n}").find("a.json: line 2, column ") == 0);
   CHECK(fault("{\n  \"node_id\": nope\n}").find("not valid JSON") != std::string::npos);
-  CHECK(fault("").find("a.json: line 1, column 1: not valid JSON") == 0);
+  CHECK(fault("").find("a.json: line 1, column 1: the file is not valid JSON") == 0);
   CHECK(fault("[]") == "a.json: /: must be a JSON object { ... }");
 }
 
@@ -262,17 +262,15 @@ TEST_CASE("a file that is not plain JSON is refused with the cause and the line"
       {"{\"auth\": {\"required\": true},\n \"auth\": {}}",
        "line 2, column 2: the key \"auth\" appears twice"},
       {R"({"log": {"options": {"a": [{"b": 1, "\u0062": 2}]}}})", "the key \"b\" appears twice"},
-      {"{\n// name\n}", "line 2, column 1: not valid JSON: JSON has no comments"},
-      {"# name\n{}", "JSON has no comments"},
-      {"{\"peers\": [\"a:1\",\n]}", "line 2, column 1: not valid JSON: remove the trailing comma"},
-      {"{'node_id': 'n'}", "double quotes"},
-      {"{\xE2\x80\x9Cnode_id", "typographic quote"},
-      {"{\"data_dir\": \"caf\xE9/\"}", "save it as UTF-8"},
-      {"# name\nnode_id: n\n", "the file must be JSON, not YAML"},
-      {"\xFF\xFE{\0}\0"s, "the file is UTF-16"},
-      {"{\0}\0"s, "the file is UTF-16"},
-      {"\x1F\x8B\x08", "gzip"},
-      {"\xEF\xBB\xBF\r\n", "the file is empty"},
+      {"{\n// name\n}", "line 2, column 1: the file is not valid JSON in UTF-8: invalid literal"},
+      {"{\"peers\": [\"a:1\",\n]}",
+       "line 2, column 1: the file is not valid JSON in UTF-8: unexpected ']'"},
+      {"{\"data_dir\": \"caf\xE9/\"}", "ill-formed UTF-8"},
+      {"# name\nnode_id: n\n", "not valid JSON in UTF-8"},
+      {"\xFF\xFE{\0}\0"s, "not valid JSON in UTF-8"},
+      {"{\0}\0"s, "not valid JSON in UTF-8"},
+      {"\x1F\x8B\x08", "not valid JSON in UTF-8"},
+      {"\xEF\xBB\xBF\r\n", "unexpected end of input"},
       {R"({"history.keep_ms": 1})", R"(write "history": {"keep_ms": ...})"},
       {"{\"x\":" + std::string(100'000, '[') + std::string(100'000, ']') + '}', "64 levels"},
   };

@@ -36,8 +36,7 @@ std::string compare_parsers(const std::string& body) {
   } catch (const ApiError& e) {
     const std::string message = e.what();
     // nlohmann takes a NUL for the end of the text.
-    const bool is_json =
-        json::accept(body) && body.find('\0') == body.npos;
+    const bool is_json = json::accept(body) && body.find('\0') == body.npos;
     if (message.starts_with("the body is not valid JSON")) CHECK(!is_json);
     return message;
   }
@@ -70,7 +69,7 @@ TEST_CASE("a syntax error in flat lists reports its position") {
   CHECK(compare_parsers("{") ==
         "the body is not valid JSON (at byte 2): unexpected end of input; expected string literal");
   CHECK(compare_parsers(R"({"l":[{},]})") ==
-        "the body is not valid JSON (at byte 10): remove the trailing comma before this ]");
+        "the body is not valid JSON (at byte 10): unexpected ']'; expected '[', '{', or a literal");
   CHECK(compare_parsers(R"({"l":[{"a":"\x"}]})") ==
         "the body is not valid JSON (at byte 14): invalid string: forbidden character after "
         "backslash");
