@@ -29,6 +29,10 @@ std::string unused_path(const std::string& folder, const std::string& name, cons
   }
 }
 
+bool is_restored(const kv::MirrorSide& side) {
+  return !side.lineage.empty() && side.lineage.back().cause == kv::Timeline::Cause::kRestore;
+}
+
 // One keyspace may rejoin alone once its `default` follows, as after a recovery.
 mirror::Failure check_separable(const mirror::Site& former) {
   if (former.is_cluster()) return std::nullopt;
@@ -125,15 +129,23 @@ mirror::Failure Rejoin::add(const MirrorSideOptions& given, const std::string& s
   Former& former =
       formers_.emplace_back(Former{std::move(*site), has_folder ? output : output + ".keyspaces"});
   const kv::MirrorSide& its = former.site.home().status();
+  const kv::MirrorSide& own = primary_.home().status();
+  // A restore or a recovery forgets whether the pair was whole.
+  const bool may_be_whole =
+      (is_restored(its) || is_restored(own)) && kv::share_a_cluster(its.lineage, own.lineage);
   former.is_whole = mirror::can_be_whole(primary_, former.site) &&
-                    (its.is_whole || primary_.home().status().is_whole);
+                    (its.is_whole || own.is_whole || (may_be_whole && options_.force));
   if (!former.is_whole && primary_.is_cluster() && !former.site.names().empty()) {
-    return mirror::refusal(
-        fmt::format("these clusters had no mirror of all keyspaces: pass --keyspace for 'default', "
-                    "and for each of {} that must rejoin",
-                    mirror::keyspaces_text(former.site.names())));
+    return mirror::refusal(fmt::format(
+        "{} pass --keyspace for 'default', and for each of {} that must rejoin",
+        may_be_whole ? "one cluster was restored or recovered. To save and replace all keyspaces, "
+                       "pass --force. Otherwise,"
+                     : "these clusters had no mirror of all keyspaces:",
+        mirror::keyspaces_text(former.site.names())));
   }
-  const std::string path = has_folder ? unused_path(former.folder, "default", ".ndjson") : output;
+  const std::string& name = former.site.home().options().client.keyspace;
+  const std::string path =
+      has_folder ? unused_path(former.folder, name.empty() ? "default" : name, ".ndjson") : output;
   const bool stays_whole = its.is_whole && kv::can_be_whole(primary_.home().status(), its);
   mirror::Failure failed = home_.add(&former.site.home(), path, former.is_whole || stays_whole);
   if (failed && failed->code == "done") former.done = std::exchange(failed, std::nullopt)->message;

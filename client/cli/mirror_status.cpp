@@ -122,8 +122,7 @@ mirror::Failure check_complete(const kv::Site& site) {
     problems.push_back(fmt::format("'default' has the role '{}', unlike {}", role_name(site.home),
                                    mirror::keyspaces_text(differing)));
   }
-  kv::Strings missing = kv::unready_keyspaces(site, kv::Promotion::kDetach);
-  std::erase_if(missing, [&](const std::string& name) { return site.find(name) != nullptr; });
+  const kv::Strings missing = kv::absent_keyspaces(site);
   if (!missing.empty()) problems.push_back("it lacks " + mirror::keyspaces_text(missing));
   if (problems.empty()) return std::nullopt;
   return client::Error{client::ErrorKind::kConditionFailed, "incomplete",

@@ -30,7 +30,10 @@ def shortcoming(cluster, keyspace):
     numbers = [REPLICAS_DEFAULT if number == UNSTATED else number for number in wanted]
     nodes = [cluster.node(replica["node_id"]) for replica in keyspace["replicas"]]
     free = [node for node, role in cluster.roles.items() if role != "learner" and node not in nodes]
-    if len(nodes) > max(numbers) or (len(nodes) < min(numbers) and free):
+    # Without a stated number, a replica that was moved to a learner counts as one of a voter.
+    eligible = sum(role != "learner" for role in cluster.roles.values())
+    fewest = min(*numbers, eligible) if UNSTATED in wanted else min(numbers)
+    if len(nodes) > max(numbers) or (len(nodes) < fewest and free):
         return f"has {len(nodes)} replicas instead of {' or '.join(map(str, numbers))}"
     if len(nodes) < min(wanted) and keyspace["status"] == "ok":
         return f"is ok with {len(nodes)} of its {min(wanted)} replicas"

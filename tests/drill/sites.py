@@ -116,7 +116,8 @@ def _refuses_all(site):
     """A keyspace without a leader would only seem to be read-only, so a timeout does not count."""
     def refuses(name):
         errors = [send(node, "PUT", name, "/kv/probe", "")[0] for node in site if node.process]
-        return "standby" in errors and all(errors)
+        # A new copy that no mirror has reached tells its clients to wait.
+        return all(errors) and ("standby" in errors or ask(site, name, "/mirror").get("role") == "copying")
     return (names := _names(site)) and all(map(refuses, names))
 
 

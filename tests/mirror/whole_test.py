@@ -200,9 +200,9 @@ def test_a_keyspace_that_the_source_never_deleted_stays():
         with rolled_back(east[0]):
             create_with_key(east, "orders")
             copy_all_once(east, west)
-        # The catalog passes its old version, and 'jobs' gets the cluster id that 'orders' had.
-        create(east[0], "jobs")
-        ok(east[0], "DELETE", "/keyspaces/jobs")
+        # The catalog passes its old version, and the namesake gets the group that 'orders' had.
+        create(east[0], "orders")
+        ok(east[0], "DELETE", "/keyspaces/orders")
         with Mirror(east, west) as running:
             running.await_log("'mirror rejoin' saves and deletes")
             equal(keys(west, "orders"), ["k"])

@@ -47,7 +47,10 @@ def prepared_node(expected, *flags):
 
 def check_config(expected):
     for file in expected["files"]:
-        run(SERVER, "--config", file, "--check-config")
+        if "hello_timeout_ms" in Path(file).read_text():  # the changelog has its new name
+            assert "unknown" in run(SERVER, "--config", file, "--check-config", code=2)
+        else:
+            run(SERVER, "--config", file, "--check-config")
 
 
 def check_export(expected):

@@ -79,7 +79,9 @@ kv::Strings missing_keyspaces(Site& source, Site& target) {
   }
   // The end of a chain also lacks what its middle lacks.
   for (std::string& name : kv::absent_keyspaces(source.view())) {
-    if (copied.find(name) == nullptr) names.push_back(std::move(name));
+    const bool is_outdated = source.view().find(name) != nullptr;
+    if ((is_outdated || copied.find(name) == nullptr) && std::ranges::count(names, name) == 0)
+      names.push_back(std::move(name));
   }
   return names;
 }

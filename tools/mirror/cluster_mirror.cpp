@@ -69,6 +69,7 @@ class ClusterMirror {
   std::optional<Sites> sites_;
   bool is_reversed_ = false;
   bool is_one_keyspace_ = false;
+  bool forces_catalog_ = options_.force;
   std::set<std::tuple<std::string, uint64_t, uint64_t>> fenced_;  // see fence()
   const std::shared_ptr<IdlePause> idle_pause_ = std::make_shared<IdlePause>();
 
@@ -166,9 +167,10 @@ Failure ClusterMirror::look() {
 Failure ClusterMirror::follow(Site& source, Site& standby, Clock::time_point asked) {
   const bool is_possible = can_be_whole(source, standby);
   // A second mirror, which the standby refuses, must change nothing.
-  Failure failed = is_possible && home_->has_claim()
-                       ? copy_catalog(source, standby, options_.force, log_)
-                       : Failure();
+  const bool copies = is_possible && home_->has_claim();
+  Failure failed = copies ? copy_catalog(source, standby, forces_catalog_, log_) : Failure();
+  // What --force has spared must not be deleted later, when its namesake has had more writes.
+  if (copies && (!failed || failed->code == "own_keyspaces")) forces_catalog_ = false;
   if (failed && failed->code == "mirror_changed") return failed;
   const bool has_changed = standby.has_changed_catalog();
   if (Failure unread = has_changed ? standby.refresh() : Failure()) return unread;
@@ -182,6 +184,9 @@ Failure ClusterMirror::follow(Site& source, Site& standby, Clock::time_point ask
   } else if (failed && !is_whole) {
     failed->message = "only 'default' is copied, because " + failed->message;
   }
+  for (std::string& name : missing) {
+    if (standby.view().find(name) != nullptr) name += kv::kNamesakeMark;
+  }
   const std::lock_guard lock(mutex_);
   if (is_whole && (missing.empty() || !listed_)) listed_ = asked;
   missing_ = std::move(missing);
@@ -191,7 +196,7 @@ Failure ClusterMirror::follow(Site& source, Site& standby, Clock::time_point ask
 Failure ClusterMirror::fence(Site& successor, Site& former) {
   const kv::MirrorSide& home = former.home().status();
   // A recovery makes a keyspace a primary again, and changes the catalog.
-  const std::tuple role{home.cluster_id, home.version, home.catalog_version};
+  const std::tuple role{home.cluster_id, home.version, former.listed_version()};
   if (!kv::stops_all_keyspaces(home) || fenced_.contains(role)) return std::nullopt;
   if (Failure failed = fence_keyspaces(successor, former)) return failed;
   fenced_.insert(role);

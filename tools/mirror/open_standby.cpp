@@ -7,6 +7,7 @@
 
 #include "etcd/auth.hpp"
 #include "etcd/snapshot_writer.hpp"
+#include "kv/mirror/sites.hpp"
 #include "mirror/cluster_users.hpp"
 #include "mirror/etcd_context.hpp"
 #include "mirror/etcd_feed.hpp"
@@ -19,13 +20,13 @@ namespace auth = kv::auth;
 using nlohmann::json;
 
 // These return true if `from` is the source of the standby, and has auth on.
-bool is_secured_kvstore(const SideOptions& from, const kv::MirrorPeer& source, const Error& why) {
+bool is_secured_kvstore(SideOptions from, const kv::MirrorPeer& source, const Error& why) {
   if (why.code == "open_standby") return true;
+  from.client.cluster = source.id;  // another cluster says so before it asks for a login
   // With a login that works, the feed closes the standby, and brings root's password.
   const Failure failed = failure_of(Side::open(from));
-  return source.address == from.address() && failed &&
-         (failed->kind == client::ErrorKind::kUnauthenticated ||
-          failed->kind == client::ErrorKind::kPermissionDenied);
+  return failed && (failed->kind == client::ErrorKind::kUnauthenticated ||
+                    failed->kind == client::ErrorKind::kPermissionDenied);
 }
 
 client::Result<bool> is_secured_etcd(const SideOptions& from, const kv::MirrorPeer& source) {
@@ -124,7 +125,7 @@ Error close_side(const SideOptions& from, const SideOptions& to, const char* fla
   client::Result<Side> standby = Side::open(to);
   if (!standby) return etcd::is_transient(standby.error()) ? standby.error() : why;
   const kv::MirrorSide its = standby->status();
-  if (its.role != kv::MirrorRole::kStandby || its.auth_on ||
+  if (!its.follows() || kv::is_empty_copy(its) || its.auth_on ||
       (its.peer.own_rules && from.etcd->allows_open_standby))
     return why;
   const client::Result<bool> must_close =
@@ -136,9 +137,10 @@ Error close_side(const SideOptions& from, const SideOptions& to, const char* fla
     why.message = "the source has auth on, and this copy has its own users";
   const client::Result<std::string> login = turn_auth_on(*standby, *from.etcd);
   if (!login) {
-    Error error = login.error();
+    // Before its base, a store without root cannot get one, so a retry would not help.
+    Error error = its.role == kv::MirrorRole::kCopying ? why : login.error();
     error.message = fmt::format("{}. The standby serves anyone, and its auth is not on yet: {}",
-                                why.message, error.message);
+                                why.message, login.error().message);
     return error;
   }
   why.code = "standby_closed";

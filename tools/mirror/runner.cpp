@@ -181,8 +181,12 @@ class Runner {
         action == kDiverged ? true : has_keys_after_fork(source, target);
     if (!is_ahead) return is_ahead.error();
     if (*is_ahead) return restart(pairing);
-    // With --keyspace, --force makes it a copy of only `default`.
-    if (options_.force && !options_.starts_whole && target.status().is_whole) return start(pairing);
+    if (!options_.starts_whole && target.status().is_whole) {
+      if (options_.force) return start(pairing);
+      return refusal(target.address() +
+                     " is a standby of all keyspaces: remove --keyspace and KVSTORE_KEYSPACE, or "
+                     "pass --force to copy only 'default' from now on");
+    }
     if (const auto step = kv::update_step(source.status(), target.status()))
       return target.cluster().take(*step).value_or(roles_changed());
     if (options_.force && target.status().role == kv::MirrorRole::kStandby) {

@@ -20,8 +20,10 @@ constexpr int kCatchUpRounds = 2;
 constexpr std::chrono::milliseconds kFirstCopyPause{50};
 // While the switch waits for some keyspaces, the others must not fall behind again.
 constexpr std::chrono::seconds kCatchUpInterval{3};
-// A catalog that changes faster than its copy is stopped after this time.
+// A catalog that changes faster than its copy is stopped after this time and this many changes.
+// The pause then includes first copies, so a single new keyspace must not cause that.
 constexpr std::chrono::seconds kOvertakenAfter{5};
+constexpr uint64_t kOvertakingChanges = 4;
 // After a crash, the next mirror begins only once the previous one has been silent.
 constexpr uint64_t kMirrorRestartMs = 20'000;
 
@@ -171,7 +173,7 @@ bool Switch::is_overtaken() {
       !to_.status().has_running_mirror())
     return false;
   if (listing_ && (Clock::now() < listing_->time + kOvertakenAfter ||
-                   listing_->site.catalog_version == listed.catalog_version))
+                   listed.catalog_version < listing_->site.catalog_version + kOvertakingChanges))
     return false;
   const std::optional<Listing> earlier = std::exchange(listing_, Listing{listed, Clock::now()});
   return earlier && caught_up_[listed.home.cluster_id] &&
@@ -382,9 +384,10 @@ Failure switch_over(Sites& sites, std::chrono::milliseconds patience, const Log&
                       failed->message;
   if (failed && failed->code == "no_space")
     failed->message = to.address() + " cannot take over: " + failed->message;
-  if (failed && (failed->kind != client::ErrorKind::kRefused || failed->code == "no_space") &&
-      from.status().role == kv::MirrorRole::kDemoted)
+  if (failed && from.status().role == kv::MirrorRole::kDemoted && from.has_peer(to)) {
     failed->message += "; the old primary already refuses writes, so run this command again";
+    if (to.follows(from)) failed->message += ", or go back with 'mirror promote' there";
+  }
   if (failed && from.options().is_etcd && from.options().etcd->has_alarm) {
     failed->message +=
         "; etcd may already refuse writes, so run this command again. To stay with etcd, check "

@@ -15,6 +15,7 @@
 #include "node/auth/documents.hpp"
 #include "node/json_bytes.hpp"
 #include "node/requests/level_check.hpp"
+#include "raft/detail/random.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -42,10 +43,27 @@ Status check_deletable(const Context& ctx, const Keyspace& keyspace, const Surve
   return role_of(ctx).check_catalog_writable();
 }
 
-// Deleting the copy on a standby must not delete those further down a chain.
-Status remove_for_client(const Context& ctx, Placement* placement, const std::string& name) {
-  return role_of(ctx).check_catalog_writable().ok() ? placement->remove_with_copies(name)
-                                                    : placement->remove(name);
+// Standbys keep their copies if these may be all that is left: when the client deletes a copy, a
+// keyspace that has lost its quorum, or one that a promotion has left out.
+Status remove_for_client(const Context& ctx, Placement* placement, const Keyspace& keyspace,
+                         const Survey& survey) {
+  const kv::MirrorState& role = role_of(ctx);
+  const ReplicaInfo* leader = survey.leader_of(keyspace);
+  const bool was_left_out =
+      leader != nullptr && !survey.progress_of(leader->id)->is_primary &&
+      (role.promotion == kv::Promotion::kFailover || role.promotion == kv::Promotion::kDetach);
+  const bool keeps_copies = !role.check_catalog_writable().ok() || was_left_out ||
+                            survey.has_lost_quorum(keyspace, ctx.membership());
+  const std::string name = keyspace.name;  // it may belong to the placement
+  return keeps_copies ? placement->remove(name) : placement->remove_with_copies(name);
+}
+
+// After a start from old disks, the numbers of groups repeat, but their cluster ids must not.
+wire::ClusterId salted_cluster_id(const Context& ctx) {
+  wire::ClusterId id = ctx.identity().cluster;
+  raft::Random random(first_number(ctx.options().raft.seed, ctx.ports().clock));
+  for (uint8_t& byte : id) byte ^= static_cast<uint8_t>(random.next());
+  return id;
 }
 
 // A new or restored keyspace is as protected as `default`.
@@ -132,7 +150,7 @@ void KeyspaceVerbs::create(ControlPtr control) {
       if (Status s = inherit_access(ctx_, &keyspace); !s.ok()) return s;
       if (Status s = KeyspaceSettings(&defaults).apply(&keyspace); !s.ok()) return s;
       if (Status s = settings.apply(&keyspace); !s.ok()) return s;
-      return placement->create(std::move(keyspace), ctx_.identity().cluster,
+      return placement->create(std::move(keyspace), salted_cluster_id(ctx_),
                                replicas.value_or(usual), nodes.value_or(std::vector<std::string>()),
                                backup_node);
     };
@@ -204,7 +222,7 @@ void KeyspaceVerbs::try_deletion(ControlPtr control, const Deletion& deletion) {
     if (deletion.if_empty) return remove_if_empty(std::move(call), deletion, found, deleted);
     const auto edit = [=, this, old = *keyspace](Placement* placement) {
       const Status allowed = check_deletable(ctx_, old, found);
-      return allowed.ok() ? remove_for_client(ctx_, placement, name) : allowed;
+      return allowed.ok() ? remove_for_client(ctx_, placement, old, found) : allowed;
     };
     change(std::move(call), edit, deleted);
   });
@@ -221,7 +239,7 @@ void KeyspaceVerbs::remove_if_empty(ControlPtr control, const Deletion& deletion
     if (!found.has_leader(**keyspace)) return not_empty("may have keys");
     (*keyspace)->keep_empty(true);
     *keys = found.keys_under_quota(**keyspace);
-    if (*keys == 0U) return remove_for_client(ctx_, placement, deletion.name);
+    if (*keys == 0U) return remove_for_client(ctx_, placement, **keyspace, found);
     if (*keys) (*keyspace)->keep_empty(false);
     return Status();
   };
@@ -294,7 +312,7 @@ void KeyspaceVerbs::start_recovery(ControlPtr control, const RecoveryRequest& re
       keyspace.origin = cluster_id_text(keyspace.cluster);
     const size_t replicas_before = keyspace.wanted_among(0);
     placement->set_findings(found.findings(*catalog_, ctx_.membership()));
-    Status status = placement->recover(request.name, ctx_.identity().cluster, survivors->replicas,
+    Status status = placement->recover(request.name, salted_cluster_id(ctx_), survivors->replicas,
                                        survivors->source);
     *response = describe_recovery(keyspace, replicas_before, *survivors, found);
     return status;
@@ -337,7 +355,7 @@ void KeyspaceVerbs::follow(ControlPtr control) {
     keyspace.origin = *origin;
     if (Status s = inherit_access(ctx_, &keyspace); !s.ok()) return s;
     if (Status s = settings.apply(&keyspace); !s.ok()) return s;
-    return placement->create(std::move(keyspace), ctx_.identity().cluster, 0, {});
+    return placement->create(std::move(keyspace), salted_cluster_id(ctx_), 0, {});
   };
   change(std::move(control), edit, [](ControlPtr call, uint64_t version, const std::string&) {
     call->finish(Code::kOk, {}, text_of(auth::Document{{"catalog_version", version}}));

@@ -163,7 +163,8 @@ Status ClusterRecovery::check_quorum_is_lost(const Request& request, const Posit
     return Status();
   return not_recovered(
       "this cluster is not a primary, but would accept writes after a recovery: create it again, "
-      "or force the recovery if its primary is lost too");
+      "or force the recovery if its primary is lost too, and then run 'mirror promote --keyspace' "
+      "for each other keyspace");
 }
 
 std::vector<std::string> ClusterRecovery::damaged_members(const Positions& found) const {

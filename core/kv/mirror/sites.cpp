@@ -127,7 +127,11 @@ Strings absent_keyspaces(const Site& site) {
   Strings names;
   std::istringstream missing(site.home.report.missing);
   for (std::string name; std::getline(missing, name, ',');) {
-    if (site.find(name) == nullptr) names.push_back(name);
+    if (name.ends_with(kNamesakeMark)) {
+      names.push_back(name.substr(0, name.size() - kNamesakeMark.size()));
+    } else if (site.find(name) == nullptr) {
+      names.push_back(name);
+    }
   }
   return names;
 }
@@ -139,7 +143,7 @@ Strings unready_keyspaces(const Site& site, Promotion promotion) {
     const bool is_ready =
         its && (its->is_primary() ||
                 (its->version != 0 && (its->can_take_over() || promotion == Promotion::kDetach)));
-    if (!is_ready) names.push_back(keyspace.name);
+    if (!is_ready && std::ranges::count(names, keyspace.name) == 0) names.push_back(keyspace.name);
   }
   return names;
 }

@@ -34,7 +34,7 @@ struct Site {
   const SiteKeyspace* partner_of(const SiteKeyspace& other) const;
 };
 
-// Identifies a deleted keyspace.  After a start from old disks, another one may get the same id.
+// Identifies a deleted keyspace.
 uint32_t deletion_mark(Bytes name, Bytes cluster_id);
 
 // Returns true if one mirror may cover all keyspaces of these clusters.
@@ -77,6 +77,8 @@ std::optional<SwitchStage> next_switch_stage(std::span<const SwitchPair> pairs);
 // Returns the step for kPromote.  `catalog_version` is that of the standby when it was paired.
 PromoteStep switch_promotion(const SwitchPair& pair, uint64_t catalog_version);
 
+// Follows a name in MirrorReport::missing if the standby has another keyspace of that name.
+inline constexpr Bytes kNamesakeMark = " (another has its name)";
 // Returns the keyspaces that its mirror has last reported as missing, and that it still lacks.
 Strings absent_keyspaces(const Site& site);
 // Returns the keyspaces without which the cluster would take over: those that it lacks, that are

@@ -80,7 +80,7 @@ struct MirrorReport {
 
   // Only in `default`.  The structs that contain a report encode these.
   uint64_t cluster_lag_ms = 0;  // the worst of the other keyspaces, and of their list
-  std::string missing = {};     // the source's keyspaces that the standby lacks, with commas
+  std::string missing = {};     // the keyspaces that the standby lacks, with commas; see sites.hpp
 
   static void fields(auto& self, const auto& visit) {
     visit("mirror", self.mirror);

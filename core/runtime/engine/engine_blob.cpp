@@ -101,6 +101,10 @@ Status begin(kvs_blob* b) {
   Result<kv::Revisions> revisions = kv::read_revisions(**view);
   if (!revisions) return revisions.status();
   if (Status s = gate.recheck(view->get(), &b->verdict, kSnapshotAccess); !s.ok()) return s;
+  // Its restore would be a primary without keys.
+  if (const kv::MirrorStatePtr role = parts.machine->role();
+      role && role->role == kv::MirrorRole::kCopying && revisions->current <= 1)
+    return {Code::kUnreachable, "this standby still waits for its first copy: try again"};
   b->view = std::move(*view);
   // In either format, this refuses a node that has no state of its cluster yet.
   Result<std::string> header =

@@ -1,5 +1,6 @@
 #include "backup/agent/agent.hpp"
 
+#include <deque>
 #include <random>
 
 #include <kvstore/sdk/text/json.hpp>
@@ -21,6 +22,7 @@
 namespace kvstore::backup {
 namespace {
 
+constexpr size_t kOwnLeasesMax = 16;
 using Failure = std::optional<client::Error>;
 
 // Backups belong to one cluster, so the agent does not follow a planned switch.
@@ -94,13 +96,6 @@ std::string missing_key_text(const std::string& destination, const std::string& 
       destination, cluster);
 }
 
-// A server of an earlier release is a primary without a feed.
-client::Result<kv::MirrorStatus> read_role(mirror::Cluster& cluster) {
-  client::Result<kv::MirrorStatus> status = cluster.status();
-  if (!status && status.error().http_status == 404) return kv::MirrorStatus();
-  return status;
-}
-
 // The threads of an active agent.
 struct Writers {
   Writers(std::unique_ptr<Session> new_session, uint64_t revision)
@@ -159,11 +154,12 @@ class Agent {
   std::optional<client::Client> home_;  // see AgentOptions::home
   bool has_feed_ = false;
   uint64_t lease_ = 0;
-  uint64_t holder_lease_ = 0;     // of the agent for which this one stands by
-  uint64_t holder_base_ms_ = 0;   // its last base that was found in the destination
-  uint64_t status_revision_ = 0;  // of this agent's last write
-  uint64_t epoch_ = 0;            // at the last tick
-  bool has_started_ = false;      // it has been active or a standby
+  std::deque<uint64_t> own_leases_;  // the latest; a switch or a failover can bring one back
+  uint64_t holder_lease_ = 0;        // of the agent for which this one stands by
+  uint64_t holder_base_ms_ = 0;      // its last base that was found in the destination
+  uint64_t status_revision_ = 0;     // of this agent's last write
+  uint64_t epoch_ = 0;               // at the last tick
+  bool has_started_ = false;         // it has been active or a standby
   size_t start_attempts_ = 0;
   uint64_t base_before_stall_ms_ = 0;  // a stalled agent may still store bases
   std::optional<Writers> writers_;
@@ -181,7 +177,7 @@ Failure Agent::tick() {
     monitor_.log_failure("read " + key_, current.error());
     return monitor_.fatal_error();
   }
-  const auto role = read_role(cluster_);
+  const auto role = cluster_.status();
   if (!role) {
     monitor_.log_failure("read the role of the cluster", role.error());
     return monitor_.fatal_error();
@@ -260,7 +256,8 @@ Failure Agent::tick_on_primary(const client::TxnResult& current) {
   const std::vector<client::Item> items = status.value_or(std::vector<client::Item>());
   const bool is_stalled = writers_ && writers_->session->is_stalled();
   if (!is_stalled) base_before_stall_ms_ = monitor_.base_time_ms;
-  if (!items.empty() && items.front().lease != 0 && items.front().lease != lease_) {
+  if (!items.empty() && items.front().lease != 0 &&
+      std::ranges::count(own_leases_, items.front().lease) == 0) {
     const HolderStatus holder(items.front().value);
     // The other agent may fail too, and the waiting changes may no longer be in the history.
     if (!holder.is_restored_into(current.info.cluster) &&
@@ -348,7 +345,8 @@ client::Result<client::PutResult> Agent::write_status(const std::string& cluster
   if (lease_ == 0) {
     const auto granted = status_client().grant_lease(patience_of(options_));
     if (!granted) return granted.error();
-    lease_ = granted->id;
+    lease_ = own_leases_.emplace_back(granted->id);
+    if (own_leases_.size() > kOwnLeasesMax) own_leases_.pop_front();
   }
   client::Condition unchanged{.mod_revision = {}, .absent = mod_revision == 0};
   if (mod_revision != 0) unchanged.mod_revision = mod_revision;
