@@ -5,17 +5,16 @@ from copy import copy
 from dataclasses import dataclass
 from math import ceil, inf
 from time import monotonic
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ._call import LOGIN, SHARED, WATCH, Call, header
 from ._cluster import SITE
 from ._errors import ConditionFailedError, KvstoreError, UnavailableError, error_of
 from ._http import MIB, Connection, Server, from_network
 from ._runtime import backoff
-from ._scope import Lane, Scope
-
-if TYPE_CHECKING:
-    from ._caller import Caller
+from ._scope import Lane, Scope, unavailable
+from ._session import Session
+from ._state import ClientState
 
 PARALLEL_MAX = 3
 CROWD = 64  # further calls for leases would need too many descriptors to overlap
@@ -50,24 +49,25 @@ class Attempts:
     _next_at = 0.0
     _verdict: KvstoreError | None = None  # final, unless an attempt in progress succeeds
 
-    def __init__(self, caller: Caller, call: Call, scope: Scope, seeks_leader: bool = False) -> None:
-        self._caller, self._cluster, self._call, self._scope = caller, caller.cluster, call, scope
-        self._seeks_leader = seeks_leader
-        self._is_persistent = bool(scope.lane) and caller.has_succeeded
-        self._is_near = caller.settings.zone is not None and call.method == "GET"
-        self._patience = self._share = min(scope.timeout, caller.settings.timeout) / 3 + call.size / MIB
+    def __init__(self, state: ClientState, session: Session | None, call: Call, scope: Scope,
+                 seeks_leader: bool = False) -> None:
+        self._state, self._cluster, self._call, self._scope = state, state.cluster, call, scope
+        self._session, self._seeks_leader = session, seeks_leader
+        self._is_persistent = bool(scope.lane) and state.has_succeeded
+        self._is_near = state.settings.zone is not None and call.method == "GET"
+        self._patience = self._share = min(scope.timeout, state.settings.timeout) / 3 + call.size / MIB
         if call.size < MIB:
             # A login is expensive to repeat, and a closing client waits only a second for its revocations.
             factor = 2 if call.path == LOGIN else 0.5 if scope.lane == Lane.REVOCATION else 1
             self._patience = min(self._share, factor * max(PATIENCE_MIN, 3 * self._cluster.latency))
-        is_crowded = scope.lane and scope.lane >= Lane.RENEWAL and len(caller.slots[scope.lane].holders) > CROWD
+        is_crowded = scope.lane and scope.lane >= Lane.RENEWAL and len(state.slots[scope.lane].holders) > CROWD
         self._parallel_max = 1 if is_crowded else PARALLEL_MAX
         self._pending: list[_Attempt] = []
         self._untried: list[Server] = []
         self._failures: dict[Server, _Retry] = {}
 
     async def run(self) -> Any:
-        scope, pending, runtime = self._scope, self._pending, self._caller.runtime
+        scope, pending, runtime = self._scope, self._pending, self._state.runtime
         # A shorter attempt would only make the outcome unknown.
         last_start = self._call.deadline - min(scope.timeout / 10, ATTEMPT_TIME_MIN)
         try:
@@ -97,7 +97,7 @@ class Attempts:
             until = min(until, attempt.ends)
             connections.append(attempt.connection)
         try:
-            await self._caller.runtime.poll(self._scope, until, connections)
+            await self._state.runtime.poll(self._scope, until, connections)
         except BaseException:
             # The caller's own deadline may be shorter than our patience.  Locks cancel their watches routinely.
             if not self._scope.lane or monotonic() > self._pending[0].sent + 0.1:
@@ -111,9 +111,9 @@ class Attempts:
                 self._cluster.demote(attempt.connection, attempt.sent)
 
     async def _start(self) -> None:
-        call, cluster, session = self._call, self._cluster, self._caller.session
+        call, cluster, session = self._call, self._cluster, self._session
         if self._pending and not self._pending[-1].is_late:
-            sending = self._caller.bytes_in_progress() / SLOW_LINK
+            sending = self._state.bytes_in_progress() / SLOW_LINK
             self._next_at = self._pending[-1].sent + min(self._share, self._patience + sending)
             if monotonic() < self._next_at:
                 return
@@ -152,7 +152,7 @@ class Attempts:
         call = self._call
         # The server's timeout is shorter, so that it can say what happened.
         timeout_ms = ceil((limit * 0.9 if limit > 1 else max(limit / 2, limit - 0.1)) * 1000)
-        head = (f"{call.method} {server.path}{self._caller.settings.root}{call.path}?timeout={timeout_ms}ms"
+        head = (f"{call.method} {server.path}{self._state.settings.root}{call.path}?timeout={timeout_ms}ms"
                 f"{'&forward=false' if self._seeks_leader and self._rounds == 1 else ''}{call.query}"
                 f" HTTP/1.1\r\nHost: {server.authority}\r\nUser-Agent: kvstore-python\r\n{call.headers}")
         if call.method in ("PUT", "POST"):
@@ -199,7 +199,7 @@ class Attempts:
             self._abandon(attempt)
             raise
         self._accept(attempt)
-        self._caller.note_success(call)
+        self._state.note_success(call)
         if call.streams:
             self._cluster.add_stream(response, is_watch=call.path == WATCH)
         else:
@@ -290,7 +290,7 @@ class Attempts:
         return _Retry(str(error or "no response in time"))
 
     def _refusal(self, attempt: _Attempt, error: Any) -> KvstoreError:
-        call, status, session = self._call, attempt.connection.status, self._caller.session
+        call, status, session = self._call, attempt.connection.status, self._session
         if not isinstance(error, dict) or "committed" not in error:
             is_refused = 300 <= status < 500
             call.may_have_happened |= call.is_write and not is_refused
@@ -315,9 +315,5 @@ class Attempts:
             if self._is_persistent and session.follows_file:  # which may be about to change
                 retry.__cause__ = final
                 return retry
-        self._caller.has_succeeded |= error["code"] == "not_found"
+        self._state.has_succeeded |= error["code"] == "not_found"
         return retry if error["retryable"] else final
-
-
-def unavailable(scope: Scope, reasons: str) -> UnavailableError:
-    return UnavailableError(f"no success within {scope.timeout:.3g} s: {reasons}", "unavailable")

@@ -1,27 +1,21 @@
 """Runs the calls of a client: their limits, their idempotency, and the end of the client."""
-import logging
 import re
 from collections.abc import Callable
 from time import monotonic
 from typing import Any
 
-from ._attempts import unavailable
 from ._call import WATCH, Call
-from ._cluster import Cluster
-from ._errors import (ConditionFailedError, KvstoreError, UnavailableError, UnknownOutcomeError,
-                      unknown_outcome)
+from ._errors import ConditionFailedError, KvstoreError, unknown_outcome
 from ._http import MIB
 from ._runtime import Runtime, Slots
-from ._scope import Lane, Scope, Signal
+from ._scope import Scope, Signal, unavailable
 from ._session import Session
 from ._settings import Settings, check_timeout
 from ._sharing import SharedWrites
 from ._sites import Sites
-
-logger = logging.getLogger("kvstore")
+from ._state import WATCH_CALLS_MAX, ClientState
 
 REVISION_AGE_MAX = 10
-WATCH_CALLS_MAX, LEASE_CALLS_MAX = 32, 256
 LINGER = 1  # how long a caller that has given up waits for a revocation
 
 
@@ -30,24 +24,16 @@ def revision_call() -> Call:
     return Call("GET", "/kv", "&start=0&end=0&consistency=linearizable")
 
 
-class Caller:
+class Caller(ClientState):
     def __init__(self, settings: Settings, runtime: Runtime) -> None:
-        self.settings, self.runtime = settings, runtime
-        self.closed, self._ended = Signal(), Signal()
-        self.scope = Scope(settings.timeout, (self.closed,))
-        self.lingering = Scope(settings.timeout, (self._ended,), Lane.REVOCATION)
+        super().__init__(settings, runtime)
         self.revocations: set[Callable[[], Signal]] = set()
         """close() starts these, and waits for them."""
-        self.cluster = Cluster(settings, runtime, self.scope)
-        self.sites = Sites(self)
-        self.session = settings.secret and Session(self, settings.user, settings.secret)
-        self.has_succeeded = self._has_warned = False
-        self.slots = [Slots(runtime, size)
-                      for size in (settings.concurrency, WATCH_CALLS_MAX, LEASE_CALLS_MAX, LEASE_CALLS_MAX)]
-        self._uploads = Slots(runtime, settings.concurrency)  # their sources may call this client
+        self.session = Session(self, settings.user, settings.secret, self._send_login) if settings.secret else None
+        self.sites = Sites(self, self.session)
         self._openings = Slots(runtime, WATCH_CALLS_MAX)  # open watches must not wait for new ones
         self.downloads = Slots(runtime, 4 * settings.concurrency)
-        self._shared = SharedWrites(self)
+        self._shared = SharedWrites(self, self.session)
 
     async def close(self) -> None:
         reason, until = KvstoreError("the client is closed", "closed"), monotonic() + LINGER
@@ -62,28 +48,11 @@ class Caller:
     def scope_of(self, timeout: float | None) -> Scope:
         return self.scope if timeout is None else self.scope._replace(timeout=check_timeout(timeout))
 
-    def outlast(self, error: KvstoreError, scope: Scope) -> None:
-        """Raises the error, unless it is an outage that a watch or a lock should wait out."""
-        scope.check()
-        if not (self.has_succeeded and isinstance(error, (UnavailableError, UnknownOutcomeError))):
-            raise error
-        self._has_warned = True
-        logger.warning("waiting for the cluster: %s", error)
-
-    def note_success(self, call: Call) -> None:
-        self.has_succeeded = True
-        if self._has_warned and not call.streams:  # a watch opens without a leader
-            self._has_warned = False
-            logger.info("the cluster responds again")
-
-    def bytes_in_progress(self) -> int:
-        return sum(call.size for call in self.slots[Lane.ORDINARY].holders | self._uploads.holders)
-
     async def run(self, call: Call, scope: Scope) -> Any:
         call.deadline = monotonic() + scope.timeout + call.size / MIB
         if ";" in call.idempotency_key and (repeated := re.fullmatch(r"(.+);revision=(\d+)", call.idempotency_key)):
             call.idempotency_key, call.revision, call.may_have_happened = repeated[1], int(repeated[2]), True
-        slots = self._uploads if call.upload else self._openings if call.path == WATCH else self.slots[scope.lane]
+        slots = self.uploads if call.upload else self._openings if call.path == WATCH else self.slots[scope.lane]
         try:
             if not (slots.try_enter(call) or await slots.enter(call, scope, call.deadline)):
                 raise unavailable(scope, "it waited for earlier calls of this client")
@@ -100,6 +69,9 @@ class Caller:
             except BaseException:  # from a signal handler
                 slots.leave(call)
                 raise
+
+    async def _send_login(self, call: Call, scope: Scope) -> Any:
+        return await self.sites.run(call, scope)
 
     async def _write(self, call: Call, scope: Scope) -> Any:
         cluster, spare_time, call.is_write = self.cluster, scope.timeout / 6, True

@@ -5,9 +5,10 @@ from time import monotonic
 from typing import Self
 
 from ._call import Call, post
-from ._caller import Caller, logger
+from ._caller import Caller
 from ._errors import KvstoreError, UnavailableError
 from ._scope import Lane, Scope, Signal
+from ._state import logger
 from ._types import Document, duration
 
 TRUSTED_SHARE = 0.9  # of the TTL; the rest allows for clock drift, and for the holder to stop

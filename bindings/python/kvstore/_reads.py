@@ -5,12 +5,11 @@ from time import monotonic
 from typing import Any
 from urllib.parse import quote
 
-from ._attempts import unavailable
 from ._call import Call, query_of
 from ._caller import Caller, revision_call
 from ._errors import KvstoreError, UnavailableError
 from ._http import Connection
-from ._scope import Scope
+from ._scope import Scope, unavailable
 from ._types import Change, Document, Item, Snapshot, change_of, item_of, key_bytes, key_of
 
 LINEARIZABLE: Document = {"consistency": "linearizable"}

@@ -6,6 +6,8 @@ from math import inf
 from time import monotonic
 from typing import NamedTuple
 
+from ._errors import UnavailableError
+
 
 class Signal:
     """An event that happens once."""
@@ -51,3 +53,7 @@ class Scope(NamedTuple):
                 raise copy(signal.reason)  # each thread needs its own traceback
         if self.deadline < inf and monotonic() >= self.deadline:
             raise TimeoutError
+
+
+def unavailable(scope: Scope, reasons: str) -> UnavailableError:
+    return UnavailableError(f"no success within {scope.timeout:.3g} s: {reasons}", "unavailable")

@@ -1,24 +1,24 @@
 """The credential of a client: a token, or a password and its current session."""
 import threading
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from copy import copy
 from math import inf
 from time import monotonic
-from typing import TYPE_CHECKING
 
-from ._attempts import unavailable
 from ._call import LOGIN, Call, post
 from ._errors import KvstoreError, UnauthenticatedError
-from ._scope import Lane, Scope, Signal
+from ._scope import Lane, Scope, Signal, unavailable
 from ._settings import Secret
-
-if TYPE_CHECKING:
-    from ._caller import Caller
+from ._state import ClientState
+from ._types import Document
 
 
 class Session:
-    def __init__(self, caller: Caller, user: str, secret: Secret) -> None:
-        self._caller, self._user, self._secret = caller, user, secret
+    def __init__(self, state: ClientState, user: str, secret: Secret,
+                 send: Callable[[Call, Scope], Awaitable[Document]]) -> None:
+        """`send` runs a login request, with failover."""
+        self._state, self._user, self._secret, self._send = state, user, secret, send
         self.follows_file = secret.follows_file
         self._token, self._renew_at = "", inf
         self._rejected_password = ""
@@ -31,15 +31,15 @@ class Session:
             return self._secret.text()
         if token := self._token:
             if monotonic() > self._renew_at:
-                self._renew_at = monotonic() + self._caller.settings.timeout
-                self._caller.runtime.spawn(self._renew(), may_block=True)
+                self._renew_at = monotonic() + self._state.settings.timeout
+                self._state.runtime.spawn(self._renew(), may_block=True)
             return token
         try:
             return await self._shared_login(call, scope)
         except UnauthenticatedError:
             # The file may be about to change.  Repeating a wrong password would lock the user out.
-            while scope.lane and self._caller.has_succeeded and self.follows_file and monotonic() < call.deadline:
-                await self._caller.runtime.pause(scope, 2)
+            while scope.lane and self._state.has_succeeded and self.follows_file and monotonic() < call.deadline:
+                await self._state.runtime.pause(scope, 2)
                 if self._token or not self._is_password_rejected():
                     return await self._shared_login(call, scope)
             raise
@@ -57,8 +57,8 @@ class Session:
 
     async def _shared_login(self, call: Call, scope: Scope) -> str:
         """A login outlasts its caller, or callers with little time would never get a session."""
-        caller = self._caller
-        lifetime = caller.lingering if scope.lane == Lane.REVOCATION else caller.scope
+        state = self._state
+        lifetime = state.lingering if scope.lane == Lane.REVOCATION else state.scope
         is_hurried = scope.timeout < lifetime.timeout
         while not (token := self._token):
             with self._mutex:
@@ -67,9 +67,9 @@ class Session:
                     self._login_ends = monotonic() + lifetime.timeout if is_hurried else call.deadline
                 login, ends = self._login, self._login_ends
             if is_own:
-                caller.runtime.spawn(
+                state.runtime.spawn(
                     self._log_in_for_all(Scope(scope.timeout, lifetime.signals, scope.lane), ends, login), may_block=True)
-            await caller.runtime.sleep(scope, inf if is_own and not is_hurried else call.deadline, login)
+            await state.runtime.sleep(scope, inf if is_own and not is_hurried else call.deadline, login)
             if not login.is_set:
                 raise unavailable(scope, "the login did not complete")
             # Another caller's login may have failed in a way that this one outlasts.
@@ -89,13 +89,13 @@ class Session:
         password = self._secret.text(max_age=0)
         call = post(LOGIN, {"user": self._user, "password": password}, deadline=deadline)
         try:
-            session = await self._caller.sites.run(call, scope)
+            session = await self._send(call, scope)
         except UnauthenticatedError:
             self._rejected_password = password
             raise
         self._renew_at, self._token = call.sent + session["ttl_ms"] / 1000 * 0.75, session["token"]
 
     async def _renew(self) -> None:
-        scope = self._caller.scope
+        scope = self._state.scope
         with suppress(KvstoreError):  # a call reports it when the old session has ended
             await self._log_in(scope, monotonic() + scope.timeout)

@@ -3,16 +3,14 @@ import threading
 from binascii import b2a_base64
 from math import inf
 from time import monotonic
-from typing import TYPE_CHECKING
 
 from ._attempts import Attempts
 from ._call import BYTES, SHARED, Call
 from ._errors import KvstoreError
 from ._scope import Scope, Signal
+from ._session import Session
+from ._state import ClientState
 from ._types import Document, key_bytes
-
-if TYPE_CHECKING:
-    from ._caller import Caller
 
 GROUP_SIZE_MAX = 32
 SHARED_BYTES_MAX = 16 << 10  # of a key and its value
@@ -31,8 +29,8 @@ class _Group:
 class SharedWrites:
     """A group leaves once it has half of the writes in progress, so two groups take turns."""
 
-    def __init__(self, caller: Caller) -> None:
-        self._caller, self._mutex = caller, threading.RLock()
+    def __init__(self, state: ClientState, session: Session | None) -> None:
+        self._state, self._session, self._mutex = state, session, threading.RLock()
         self._open: _Group | None = None
         self._suspended_until = -inf
         self.writers: set[Call] = set()
@@ -40,7 +38,7 @@ class SharedWrites:
     async def run(self, call: Call, scope: Scope) -> Document | None:
         if monotonic() < self._suspended_until:
             return None
-        runtime = self._caller.runtime
+        runtime = self._state.runtime
         with self._mutex:
             group = self._open = self._open or _Group()
             group.calls.append(call)
@@ -79,7 +77,7 @@ class SharedWrites:
         shared.size, shared.deadline = len(shared.body), max(deadlines)
         scope = Scope(max(min(deadlines) - monotonic(), RELIEF), scope.signals)
         try:
-            results = (await Attempts(self._caller, shared, scope).run())["results"]
+            results = (await Attempts(self._state, self._session, shared, scope).run())["results"]
             for call, result in zip(calls, results, strict=True):
                 if not (error := result.get("error")):
                     group.results[call] = result

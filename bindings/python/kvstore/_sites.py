@@ -4,18 +4,17 @@ from contextlib import suppress
 from enum import IntEnum
 from math import inf
 from time import monotonic
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from ._attempts import Attempts, unavailable
+from ._attempts import Attempts
 from ._call import Call, header
 from ._cluster import site_of
 from ._errors import KvstoreError, UnauthenticatedError
 from ._http import Connection, Server
 from ._runtime import backoff
-from ._scope import Lane, Scope, Signal
-
-if TYPE_CHECKING:
-    from ._caller import Caller
+from ._scope import Lane, Scope, Signal, unavailable
+from ._session import Session
+from ._state import ClientState
 
 SEARCH_TIMEOUT, SEARCH_INTERVAL = 2, 5
 COPIES = "standby", "separate"
@@ -43,15 +42,15 @@ class _Search:
 
 
 class Sites:
-    def __init__(self, caller: Caller) -> None:
-        self._caller, self._cluster, self._mutex = caller, caller.cluster, threading.RLock()
+    def __init__(self, state: ClientState, session: Session | None) -> None:
+        self._state, self._session, self._cluster, self._mutex = state, session, state.cluster, threading.RLock()
         self._latest: _Search | None = None
 
     async def run(self, call: Call, scope: Scope, seeks_leader: bool = False) -> Any:
         while True:
             moves, call.role = self._cluster.moves, ""
             try:
-                result = await Attempts(self._caller, call, scope, seeks_leader).run()
+                result = await Attempts(self._state, self._session, call, scope, seeks_leader).run()
             except KvstoreError as error:
                 is_about_site = error.code in ("standby", "wrong_cluster") or isinstance(error, UnauthenticatedError)
                 refusal = str(error) if error.code == "standby" else ""
@@ -77,7 +76,7 @@ class Sites:
 
     async def _repeats(self, call: Call, scope: Scope, moves: int, refusal: str, is_answer: bool = False) -> bool:
         """Returns True if the client has moved, or if the call has waited for a primary."""
-        if self._cluster.moves != moves or self._caller.settings.cluster:
+        if self._cluster.moves != moves or self._state.settings.cluster:
             return self._cluster.moves != moves
         reason = ""
         if is_answer and call.needs_primary():
@@ -90,7 +89,7 @@ class Sites:
                 reason = f"{refusal}; no other site has taken over yet: see 'mirror status'"
         if reason and self._cluster.moves == moves:
             call.failure = unavailable(scope, reason)
-            await self._caller.runtime.sleep(scope, min(call.deadline, monotonic() + backoff(call.attempts - 1)))
+            await self._state.runtime.sleep(scope, min(call.deadline, monotonic() + backoff(call.attempts - 1)))
         return bool(reason) or self._cluster.moves != moves
 
     async def _may_read_standby(self, search: _Search, call: Call, scope: Scope) -> bool:
@@ -98,7 +97,7 @@ class Sites:
         if _Found.UNKNOWN in search.found.values():  # they may be its own members
             status = Call("GET", "/cluster/status", deadline=min(call.deadline, monotonic() + SEARCH_TIMEOUT))
             with suppress(KvstoreError):
-                members = (await Attempts(self._caller, status, scope).run()).get("members", ())
+                members = (await Attempts(self._state, self._session, status, scope).run()).get("members", ())
                 own = {address for member in members for address in member.get("api_addresses", {}).values()}
                 listed = [server for server in search.found if server.authority in own]
                 # Behind a tunnel, its addresses mean other servers to this client.
@@ -111,7 +110,7 @@ class Sites:
 
         An earlier search is good for the seconds in `validities`, by its result.
         """
-        runtime, until = self._caller.runtime, (monotonic() + call.deadline) / 2
+        runtime, until = self._state.runtime, (monotonic() + call.deadline) / 2
         while True:
             with self._mutex:
                 search, now = self._latest, monotonic()
@@ -133,7 +132,7 @@ class Sites:
         """The hosts that the server names join the search."""
         cluster = self._cluster
         with suppress(KvstoreError, OSError, ValueError):
-            response = await cluster.health(server, self._caller.lingering, SEARCH_TIMEOUT, header("X-Kvstore-Cluster", cluster.id))
+            response = await cluster.health(server, self._state.lingering, SEARCH_TIMEOUT, header("X-Kvstore-Cluster", cluster.id))
             if its_id := response.headers.get(b"X-Kvstore-Cluster", b"").decode("latin1"):
                 self._note(search, server, its_id, response)
         with self._mutex:
@@ -143,7 +142,7 @@ class Sites:
             search.pending = search.pending - {server} | {*hosts}
             is_done = is_over or not search.pending
         for host in hosts:
-            self._caller.runtime.spawn(self._ask(host, search), may_block=True)
+            self._state.runtime.spawn(self._ask(host, search), may_block=True)
         if is_done:
             search.done.set()
 

@@ -5,10 +5,11 @@ from contextlib import aclosing
 from math import inf
 from time import monotonic
 
-from ._caller import Caller, logger
+from ._caller import Caller
 from ._errors import CompactedError, KvstoreError
 from ._reads import Reads
 from ._scope import Lane, Scope, Signal
+from ._state import logger
 from ._types import Change, Item, Prefix
 from ._watch import Watcher
 

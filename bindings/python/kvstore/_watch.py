@@ -5,11 +5,12 @@ from contextlib import aclosing, closing, suppress
 from time import monotonic
 
 from ._call import WATCH, Call, query_of
-from ._caller import Caller, logger
+from ._caller import Caller
 from ._errors import CompactedError, KvstoreError
 from ._http import MIB, Connection
 from ._reads import Reads
 from ._scope import Lane, Scope
+from ._state import logger
 from ._types import Change, Document, Prefix, duration, selector
 
 LINE_BYTES_MAX = 16 * MIB
