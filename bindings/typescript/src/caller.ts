@@ -1,73 +1,37 @@
 // Runs the calls of a client: their limits, their idempotency, and the end of the client.
 import { type Call, hasSource, isCheap, revisionCall, transferMs, unknownOutcome, WATCH } from "./call.js";
-import { Cluster } from "./cluster.js";
-import { ConditionFailedError, KvstoreError, UnavailableError, UnknownOutcomeError } from "./errors.js";
+import { ConditionFailedError, KvstoreError } from "./errors.js";
 import type { Settings } from "./options.js";
 import type { Transport } from "./platform.js";
 import { Session } from "./session.js";
 import { SharedWrites } from "./sharing.js";
 import { linger, pause, Slots } from "./signals.js";
 import { Sites } from "./sites.js";
+import { ClientState } from "./state.js";
 
 const REVISION_AGE_MS_MAX = 10_000;
-const WATCH_CALLS_MAX = 32, LEASE_CALLS_MAX = 256;
 
-export class Caller {
-  readonly #lifetime = new AbortController();
-  readonly #lingering = new AbortController();
-  readonly #shared = new SharedWrites(this);
-  readonly sites = new Sites(this);
-  readonly slots;
-  readonly closed = this.#lifetime.signal;
+export class Caller extends ClientState {
   /** The leases of waiters, and those being revoked. `close()` completes their release. */
   readonly leaving = new Set<{ release(): Promise<void> }>();
   readonly downloads: Slots;
-  readonly cluster: Cluster;
   readonly session?: Session;
-  /** The sum for the calls in progress. */
-  transferMs = 0;
-  hasSucceeded = false;
-  #hasWarned = false;
+  readonly sites: Sites;
+  readonly #shared: SharedWrites;
 
-  constructor(readonly settings: Settings, readonly transport: Transport) {
-    this.cluster = new Cluster(settings, transport);
-    this.session = settings.secret && new Session(this, settings.user, settings.secret);
-    this.slots = {
-      ordinary: new Slots(settings.concurrency), upload: new Slots(settings.concurrency), watch: new Slots(WATCH_CALLS_MAX),
-      renewal: new Slots(LEASE_CALLS_MAX), revocation: new Slots(LEASE_CALLS_MAX), opening: new Slots(WATCH_CALLS_MAX),
-    };
+  constructor(settings: Settings, transport: Transport) {
+    super(settings, transport);
+    this.session = settings.secret && new Session(this, settings.user, settings.secret, (login) => this.sites.run(login));
+    this.sites = new Sites(this, this.session);
+    this.#shared = new SharedWrites(this, this.session);
     this.downloads = new Slots(4 * settings.concurrency);
   }
 
   async close(): Promise<void> {
-    this.#lifetime.abort(new KvstoreError("the client is closed", "closed"));
+    this.lifetime.abort(new KvstoreError("the client is closed", "closed"));
     if (this.leaving.size) await linger(Promise.all(Array.from(this.leaving, (lease) => lease.release())));
-    this.#lingering.abort(this.closed.reason);
+    this.lingering.abort(this.closed.reason);
     this.transport.close();
-  }
-
-  lifetimeOf(call: Partial<Call>): AbortSignal {
-    return call.lingers ? this.#lingering.signal : this.closed;
-  }
-
-  checkRunning(call: Partial<Call>): void {
-    call.signal?.throwIfAborted();
-    this.lifetimeOf(call).throwIfAborted();
-  }
-
-  /** Throws the error, unless it is an outage that a watch or a lock should wait out. */
-  outlast(error: unknown, signal?: AbortSignal): void {
-    this.checkRunning({ signal });
-    if (!(this.hasSucceeded && (error instanceof UnavailableError || error instanceof UnknownOutcomeError))) throw error;
-    this.#hasWarned = true;
-    this.settings.warn(`waiting for the cluster: ${error.message}`);
-  }
-
-  noteSuccess(call: Call): void {
-    this.hasSucceeded = true;
-    if (!this.#hasWarned || call.streams) return; // a watch opens without a leader
-    this.#hasWarned = false;
-    this.settings.logger?.info("the cluster responds again");
   }
 
   async run<T>(call: Call): Promise<T> {

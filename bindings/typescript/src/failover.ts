@@ -1,9 +1,10 @@
 // Failover and safe retries of one call. bindings/BEHAVIOR.md has the rules.
 import { type Call, isCheap, LOGIN, SHARED, transferMs, unavailable, WATCH } from "./call.js";
-import type { Caller } from "./caller.js";
 import { ConditionFailedError, KvstoreError, UnavailableError } from "./errors.js";
 import type { Exchange, Reply } from "./platform.js";
+import type { Session } from "./session.js";
 import { backoffMs, onAbort, until } from "./signals.js";
+import type { ClientState } from "./state.js";
 import { duration, errorOf, escape, mayHaveHappened, tryToParse, type WireError, type WireResult } from "./wire.js";
 
 const PARALLEL_MAX = 3;
@@ -56,27 +57,27 @@ export class Failover {
   #verdict?: KvstoreError;
   #wake = () => {};
 
-  constructor(private readonly caller: Caller, private readonly call: Call) {
-    const { settings, cluster } = caller;
-    this.#isPersistent = Boolean(call.lane) && caller.hasSucceeded;
+  constructor(private readonly state: ClientState, private readonly session: Session | undefined, private readonly call: Call) {
+    const { settings, cluster } = state;
+    this.#isPersistent = Boolean(call.lane) && state.hasSucceeded;
     this.#isNear = Boolean(settings.readNearest) && call.method === "GET";
     this.#shareMs = Math.min(call.timeoutMs!, settings.timeoutMs) / 3 + transferMs(call);
     // A login is expensive to repeat, and a closing client waits only a second for its revocations.
     const factor = call.path === LOGIN ? 2 : call.lane === "revocation" ? 0.5 : isCheap(call) ? 1 : Infinity;
     this.#patienceMs = Math.min(this.#shareMs, factor * Math.max(PATIENCE_MS_MIN, 3 * cluster.latencyMs));
-    this.#parallelMax = call.lane && caller.slots[call.lane].used > CROWD ? 1 : PARALLEL_MAX;
+    this.#parallelMax = call.lane && state.slots[call.lane].used > CROWD ? 1 : PARALLEL_MAX;
   }
 
   async run<T>(): Promise<T> {
-    const { call, caller } = this, lastStart = call.deadline! - Math.min(call.timeoutMs! / 10, ATTEMPT_MS_MIN);
-    const wake = () => this.#wake(), removers = [onAbort(call.signal, wake), onAbort(caller.lifetimeOf(call), wake)];
+    const { call, state } = this, lastStart = call.deadline! - Math.min(call.timeoutMs! / 10, ATTEMPT_MS_MIN);
+    const wake = () => this.#wake(), removers = [onAbort(call.signal, wake), onAbort(state.lifetimeOf(call), wake)];
     try {
       for (;;) {
         for (const attempt of this.#pending) {
           const result = (attempt.outcome || performance.now() >= attempt.ends) && this.#conclude(attempt);
           if (result) return result as T;
         }
-        caller.checkRunning(call);
+        state.checkRunning(call);
         const now = performance.now(), mayStart = now < lastStart && this.#pending.size < this.#parallelMax && !this.#verdict;
         if (mayStart && now >= this.#nextAt) await this.#start();
         else if (mayStart || this.#pending.size) await this.#wait(mayStart ? Math.min(this.#nextAt, lastStart) : Infinity);
@@ -102,7 +103,7 @@ export class Failover {
 
   #demote(attempt: Attempt): void {
     attempt.isLate = true;
-    this.caller.cluster.demote(attempt.server, attempt.exchange, attempt.sent);
+    this.state.cluster.demote(attempt.server, attempt.exchange, attempt.sent);
   }
 
   #abandon({ exchange }: Attempt): void {
@@ -115,10 +116,10 @@ export class Failover {
   }
 
   async #start(): Promise<void> {
-    const { call, caller } = this, { cluster, session } = caller;
+    const { call, session, state } = this, { cluster } = state;
     for (const attempt of this.#pending) {
       if (attempt.isLate) continue;
-      this.#nextAt = attempt.sent + Math.min(this.#shareMs, this.#patienceMs + SLOW_LINK_FACTOR * caller.transferMs);
+      this.#nextAt = attempt.sent + Math.min(this.#shareMs, this.#patienceMs + SLOW_LINK_FACTOR * state.transferMs);
       if (performance.now() < this.#nextAt) return;
       this.#demote(attempt);
     }
@@ -132,7 +133,7 @@ export class Failover {
       if (this.#rounds++ > 0) call.seeksLeader = false;
     }
     const server = this.#untried.shift()!, token = session && call.path !== LOGIN ? await session.token(call) : "";
-    caller.checkRunning(call);
+    state.checkRunning(call);
     const sent = performance.now();
     let limitMs = Math.min(call.deadline! - sent, ATTEMPT_MS_MAX);
     // The last one makes room for further servers.
@@ -149,7 +150,7 @@ export class Failover {
   }
 
   #send(server: string, token: string, limitMs: number): Exchange {
-    const { call, caller: { cluster, settings, transport } } = this, headers = Object.assign({}, call.headers);
+    const { call, state: { cluster, settings, transport } } = this, headers = Object.assign({}, call.headers);
     if (token) headers["Authorization"] = `Bearer ${token}`;
     if (cluster.id) headers["X-Kvstore-Cluster"] = cluster.id;
     if (call.idempotencyKey) {
@@ -185,11 +186,11 @@ export class Failover {
 
   /** Returns the call's result, if this attempt has it. */
   #conclude(attempt: Attempt): object | void {
-    const { call, caller } = this, { outcome = { error: new Error("no response in time") } } = attempt;
+    const { call, state } = this, { outcome = { error: new Error("no response in time") } } = attempt;
     this.#pending.delete(attempt);
     if ("error" in outcome) {
       if (outcome.error instanceof KvstoreError) throw outcome.error;
-      if (call.path !== WATCH && attempt.exchange.lackedDescriptor) caller.cluster.shedWatches();
+      if (call.path !== WATCH && attempt.exchange.lackedDescriptor) state.cluster.shedWatches();
       this.#abandon(attempt);
       return this.#note(attempt, new Retry(describe(outcome.error), ""));
     }
@@ -198,9 +199,9 @@ export class Failover {
     call.sent = attempt.sent;
     call.storeRevision = Number(outcome.reply.header("x-kvstore-revision"));
     call.role = outcome.reply.header("x-kvstore-site")?.split(" ")[0];
-    if (isCheap(call)) caller.cluster.latencyMs = performance.now() - attempt.sent;
-    if (call.attempts! > 1 && !this.#isNear) caller.cluster.promote(attempt.server);
-    if (!(result instanceof KvstoreError) || result.code === "not_found") caller.noteSuccess(call);
+    if (isCheap(call)) state.cluster.latencyMs = performance.now() - attempt.sent;
+    if (call.attempts! > 1 && !this.#isNear) state.cluster.promote(attempt.server);
+    if (!(result instanceof KvstoreError) || result.code === "not_found") state.noteSuccess(call);
     if (!(result instanceof KvstoreError)) return result;
     if (!call.isWrite || result instanceof ConditionFailedError) throw result;
     this.#decide(result);
@@ -230,14 +231,14 @@ export class Failover {
 
   /** Returns an error if all servers lack the keyspace. A silent one counts unless the client has a cluster. */
   #absence(): KvstoreError | undefined {
-    const { id, servers } = this.caller.cluster, failures = servers.map((server) => this.#failures.get(server));
+    const { id, servers } = this.state.cluster, failures = servers.map((server) => this.#failures.get(server));
     const absence = failures.find((each) => each?.code === NO_KEYSPACE);
     const isFinal = failures.every((each) => each && (each.code === NO_KEYSPACE || !(each.code || id)));
     return absence && isFinal ? new KvstoreError(absence.message, absence.code) : undefined;
   }
 
   #haveAllRefused(): boolean {
-    return this.caller.cluster.servers.every((server) => this.#failures.get(server) instanceof Refused);
+    return this.state.cluster.servers.every((server) => this.#failures.get(server) instanceof Refused);
   }
 
   #exhausted(): KvstoreError {
@@ -251,7 +252,7 @@ export class Failover {
 
   /** Returns a document, a stream or an error. */
   #judge(attempt: Attempt, reply: Reply, text: string): object {
-    const { call, caller: { cluster } } = this, { server, exchange } = attempt, { status } = reply;
+    const { call, state: { cluster } } = this, { server, exchange } = attempt, { status } = reply;
     if (!cluster.observe(server, reply)) {
       this.#doubt(status !== 421);
       return new Refused(`it is not of the cluster ${cluster.id}`, "wrong_cluster");
@@ -275,7 +276,7 @@ export class Failover {
       this.#doubt(!isRefused);
       return new Kind(`HTTP ${status}${status === 413 ? " (too large)" : ""}, not from kvstore's HTTP API`, `http_${status}`);
     }
-    const { cluster, session } = this.caller, { message, code } = error, isRejected = status === 401 && token && session;
+    const { session, state: { cluster } } = this, { message, code } = error, isRejected = status === 401 && token && session;
     for (const { api_address = "" } of error.hosts ?? []) cluster.learn(api_address, server.startsWith("https:"));
     this.#doubt(mayHaveHappened(error));
     // The primary may have it.

@@ -1,4 +1,3 @@
-import type { Platform } from "./platform.js";
 import { checkOptions, escape } from "./wire.js";
 
 /** The options of a client. In Node.js, the variables `KVSTORE_*` supply those that are missing. */
@@ -45,11 +44,17 @@ export interface ClientOptions {
   environment?: Record<string, string | undefined>;
 }
 
+/** @internal The variables and files that supply missing options. */
+export interface SettingsSource {
+  environment: Record<string, string | undefined>;
+  file(path: string): { read(): string; isRegular: boolean };
+}
+
 /** @internal */
 export type Settings = ReturnType<typeof settingsOf>;
 
 /** @internal */
-export function settingsOf(options: ClientOptions, platform: Platform) {
+export function settingsOf(options: ClientOptions, platform: SettingsSource) {
   if (typeof options !== "object" || Array.isArray(options)) {
     throw new TypeError('the options must be an object, such as { servers: "http://127.0.0.1:8081" }');
   }
@@ -97,7 +102,7 @@ export class Secret {
   #text: string;
   #readAt = performance.now();
 
-  constructor(isToken: boolean, text: string, path: string, platform: Platform) {
+  constructor(isToken: boolean, text: string, path: string, platform: SettingsSource) {
     const file = path ? platform.file(path) : undefined;
     this.followsFile = Boolean(file?.isRegular);
     this.#read = () => {

@@ -1,5 +1,5 @@
 // What differs between Node.js and browsers.
-import type { Settings } from "./options.js";
+import type { Settings, SettingsSource } from "./options.js";
 import type { Source } from "./types.js";
 
 export interface Request {
@@ -36,11 +36,9 @@ export interface Transport {
   close(): void;
 }
 
-export interface Platform {
-  environment: Record<string, string | undefined>;
+export interface Platform extends SettingsSource {
   /** Identifies this program as the holder of a lock. */
   identity(): string;
   randomId(): string;
-  file(path: string): { read(): string; isRegular: boolean };
   connect(settings: Settings): Transport;
 }

@@ -1,8 +1,8 @@
 import { type Call, LOGIN, post, unavailable } from "./call.js";
-import type { Caller } from "./caller.js";
 import { UnauthenticatedError } from "./errors.js";
 import type { Secret } from "./options.js";
 import { msUntil, pause, until } from "./signals.js";
+import type { ClientState } from "./state.js";
 
 /** The credential of a client: a token, or a password and its current session. */
 export class Session {
@@ -11,12 +11,14 @@ export class Session {
   #token = "";
   #renewAt = Infinity;
 
-  constructor(private readonly caller: Caller, private readonly user: string, readonly secret: Secret) {}
+  /** `send` runs a login request, with failover. */
+  constructor(private readonly state: ClientState, private readonly user: string, readonly secret: Secret,
+    private readonly send: (login: Call) => Promise<{ token: string; ttl_ms: number }>) {}
 
   async token(call: Call): Promise<string> {
     if (!this.user) return this.secret.text(1000);
     if (this.#token && performance.now() > this.#renewAt) {
-      const { timeoutMs } = this.caller.settings;
+      const { timeoutMs } = this.state.settings;
       this.#renewAt = performance.now() + timeoutMs;
       this.#logIn({ timeoutMs, deadline: this.#renewAt }).catch(() => {}); // a call reports it when the old session has ended
     }
@@ -25,9 +27,9 @@ export class Session {
       return await this.#sharedLogin(call);
     } catch (error) {
       // The file may be about to change. Repeating a wrong password would lock the user out.
-      const waits = error instanceof UnauthenticatedError && call.lane && this.caller.hasSucceeded && this.secret.followsFile;
+      const waits = error instanceof UnauthenticatedError && call.lane && this.state.hasSucceeded && this.secret.followsFile;
       for (; waits && performance.now() < call.deadline!; await pause(2, call.signal)) {
-        this.caller.checkRunning(call);
+        this.state.checkRunning(call);
         if (this.#token || this.secret.text(0) !== this.#rejectedPassword) return this.#sharedLogin(call);
       }
       throw error;
@@ -49,7 +51,7 @@ export class Session {
       } catch (error) {
         // Another caller's login may have failed in a way that this one outlasts.
         if (error instanceof UnauthenticatedError && this.secret.text(0) === this.#rejectedPassword) throw error;
-        this.caller.checkRunning(call);
+        this.state.checkRunning(call);
         if (performance.now() >= call.deadline! - 1) throw unavailable(call, "the login did not complete");
       }
     }
@@ -58,7 +60,7 @@ export class Session {
 
   async #logIn({ lane, lingers, timeoutMs, deadline }: Partial<Call>): Promise<string> {
     const password = this.secret.text(0), call = post(LOGIN, { user: this.user, password }, { lane, lingers, timeoutMs, deadline });
-    const session = await this.caller.sites.run<{ token: string; ttl_ms: number }>(call).catch((error) => {
+    const session = await this.send(call).catch((error) => {
       if (error instanceof UnauthenticatedError) this.#rejectedPassword = password;
       throw error;
     });

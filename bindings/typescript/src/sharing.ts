@@ -1,8 +1,9 @@
 import { type Call, SHARED } from "./call.js";
-import type { Caller } from "./caller.js";
 import { KvstoreError } from "./errors.js";
 import { Failover } from "./failover.js";
+import type { Session } from "./session.js";
 import { until } from "./signals.js";
+import type { ClientState } from "./state.js";
 import { keyBytes, mayHaveHappened, toBase64, valueBytes, type WireResult } from "./wire.js";
 
 const GROUP_SIZE_MAX = 32;
@@ -16,7 +17,7 @@ export class SharedWrites {
   #open?: { calls: Call[]; shared: Call; results: Promise<WireResult[]> };
   #suspendedUntil = 0;
 
-  constructor(private readonly caller: Caller) {}
+  constructor(private readonly state: ClientState, private readonly session: Session | undefined) {}
 
   accepts({ key, body, path, lane, signal }: Call): boolean {
     if (!key || lane || signal?.aborted || (body && !ArrayBuffer.isView(body))) return false;
@@ -44,7 +45,7 @@ export class SharedWrites {
     shared.timeoutMs = calls[0].timeoutMs;
     shared.deadline = Math.min(...calls.map(({ deadline }) => deadline!));
     try {
-      return (await new Failover(this.caller, shared).run<{ results: WireResult[] }>()).results;
+      return (await new Failover(this.state, this.session, shared).run<{ results: WireResult[] }>()).results;
     } catch (error) {
       for (const call of calls) call.failure = error;
       const isRefused = error instanceof KvstoreError && /^(unknown_route|http_)/.test(error.code);

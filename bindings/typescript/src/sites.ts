@@ -1,10 +1,11 @@
 // Takes a call from a standby to its primary. See "Two sites" in bindings/BEHAVIOR.md.
 import { type Call, needsPrimary, unavailable } from "./call.js";
-import type { Caller } from "./caller.js";
 import { siteOf } from "./cluster.js";
 import { KvstoreError, UnauthenticatedError } from "./errors.js";
 import { Failover, type Stream } from "./failover.js";
+import type { Session } from "./session.js";
 import { backoffMs, msUntil, sleep, until } from "./signals.js";
+import type { ClientState } from "./state.js";
 import type { WireResult } from "./wire.js";
 
 const SEARCH_TIMEOUT_MS = 2000, SEARCH_INTERVAL_MS = 5000;
@@ -37,16 +38,16 @@ const isFromCopy = ({ role }: Call) => role === "standby" || role === "separate"
 export class Sites {
   #latest?: Search;
 
-  constructor(private readonly caller: Caller) {}
+  constructor(private readonly state: ClientState, private readonly session: Session | undefined) {}
 
   async run<T>(call: Call): Promise<T> {
     // A session belongs to one cluster.
     for (; ; call.hasLoggedInAgain = call.seeksLeader = false) {
       call.role = undefined;
-      const { moves } = this.caller.cluster;
+      const { moves } = this.state.cluster;
       let result: T;
       try {
-        result = await new Failover(this.caller, call).run<T>();
+        result = await new Failover(this.state, this.session, call).run<T>();
       } catch (error) {
         if (!(error instanceof KvstoreError)) throw error;
         const refusal = error.code === "standby" ? error.message : "";
@@ -75,7 +76,7 @@ export class Sites {
 
   /** Returns true if the client has moved, or if the call has waited for a primary. */
   async #repeats(call: Call, moves: number, refusal: string, isAnswer = false): Promise<boolean> {
-    const { cluster, settings } = this.caller;
+    const { cluster, settings } = this.state;
     if (cluster.moves !== moves || settings.cluster) return cluster.moves !== moves;
     let reason = "";
     if (isAnswer && needsPrimary(call)) {
@@ -98,7 +99,8 @@ export class Sites {
   async #mayReadStandby(search: Search, { signal, lane, timeoutMs, deadline }: Call): Promise<boolean> {
     if (unknownOf(search).length) { // they may be its own members
       deadline = Math.min(deadline!, performance.now() + SEARCH_TIMEOUT_MS);
-      const status = new Failover(this.caller, { method: "GET", path: "/cluster/status", signal, lane, timeoutMs, deadline });
+      const status = new Failover(this.state, this.session,
+        { method: "GET", path: "/cluster/status", signal, lane, timeoutMs, deadline });
       const { members = [] } = await status.run<Status>().catch((): Status => ({}));
       const own = members.flatMap(({ api_addresses = {} }) => Object.values(api_addresses));
       const listed = [...search.found.keys()].filter((server) => own.includes(server.split("//")[1]));
@@ -120,12 +122,12 @@ export class Sites {
       if (search && !search.running && search.started + validitiesMs[resultOf(search)] >= call.sent!) return search;
       if (!search?.running) search = this.#latest = this.#begin();
       await until(until(search.running!, AbortSignal.timeout(msUntil(ends))).catch(() => {}), call.signal);
-      if (search.running || this.caller.cluster.moves !== moves) return search;
+      if (search.running || this.state.cluster.moves !== moves) return search;
     }
   }
 
   #begin(): Search {
-    const { cluster } = this.caller, timeout = AbortSignal.timeout(SEARCH_TIMEOUT_MS);
+    const { cluster } = this.state, timeout = AbortSignal.timeout(SEARCH_TIMEOUT_MS);
     const search: Search = { started: performance.now(), moves: cluster.moves, found: new Map(), switching: new Set(), withoutRole: new Map() };
     search.running = new Promise((resolve) => {
       // The hosts that a server names join the search.
@@ -141,7 +143,7 @@ export class Sites {
   }
 
   async #ask(server: string, search: Search, timeout: AbortSignal): Promise<void> {
-    const { cluster, settings, transport } = this.caller, headers = { "X-Kvstore-Cluster": cluster.id };
+    const { cluster, settings, transport } = this.state, headers = { "X-Kvstore-Cluster": cluster.id };
     const exchange = transport.send({ method: "GET", server, target: `${settings.root}/health`, headers });
     try {
       const reply = await until(exchange.reply, timeout), { id, role, primaries } = siteOf(reply);

@@ -1,11 +1,7 @@
 import { KvstoreError } from "./errors.js";
 import { fromBase64, keyOf, type WireItem } from "./wire.js";
 
-/** Text is stored as UTF-8, and `{ json }` as JSON. */
-export type Value = string | Uint8Array | { json: unknown };
-
-/** One key, or all keys with a prefix. */
-export type Keys = string | { prefix: string };
+export type { Keys, Value } from "./wire.js";
 
 /** A value that can be read once for each attempt, such as a `Blob` or a `File`. */
 export interface Source {

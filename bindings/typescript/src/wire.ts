@@ -3,7 +3,12 @@ import {
   CompactedError, ConditionFailedError, KvstoreError, LeaseNotFoundError, PermissionDeniedError,
   UnauthenticatedError,
 } from "./errors.js";
-import type { Keys, Value } from "./types.js";
+
+/** Text is stored as UTF-8, and `{ json }` as JSON. */
+export type Value = string | Uint8Array | { json: unknown };
+
+/** One key, or all keys with a prefix. */
+export type Keys = string | { prefix: string };
 
 export type Query = Record<string, string | number | bigint | boolean | undefined>;
 
