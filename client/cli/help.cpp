@@ -170,6 +170,13 @@ std::string intended_word(const std::string& word, const std::vector<std::string
 
 }  // namespace
 
+void group_commands(CLI::App& app, const std::string& task) {
+  const std::string heading = "Subcommands for ";
+  for (CLI::App* command : app.get_subcommands({})) {
+    if (!command->get_group().starts_with(heading)) command->group(heading + task);
+  }
+}
+
 void add_examples(CLI::App& app, const std::string& path) {
   for (CLI::App* command : app.get_subcommands({})) {
     const std::string name = path + command->get_name() + " ";

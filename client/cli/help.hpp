@@ -13,5 +13,7 @@ void add_examples(CLI::App& app, const std::string& path = "");
 
 // Returns "; did you mean 'X'?" if `word` resembles a command or an option of `app`, or else "".
 std::string suggestion_for(const CLI::App& app, const std::string& word);
+// Lists the commands that were added since the last call under one heading.
+void group_commands(CLI::App& app, const std::string& task);
 
 }  // namespace kvstore::cli

@@ -22,7 +22,7 @@ function escaped(text) {
 /^$/ { in_list = in_text = skipping = 0; next }
 
 # Subcommands have their own sections.  The exit codes are the same for all of them.
-/^Subcommands:/ || (command != "" && /^Exit codes: 0 done/) { skipping = 1 }
+/^Subcommands.*:$/ || (command != "" && /^Exit codes: 0 done/) { skipping = 1 }
 skipping || /^  -h,--help/ { next }
 
 /^[A-Z].*:$/ && !in_text {

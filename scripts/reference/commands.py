@@ -74,7 +74,7 @@ def text_block(text: str) -> str:
 
 
 def subcommands_of(command: Help) -> list[tuple[str, str]]:
-    return [(names.split(",")[0], summary) for names, summary in command.lists.get("Subcommands", [])]
+    return [item for heading, items in command.lists.items() if heading.startswith("Subcommands") for item in items]
 
 
 def sections_of(program: Path, words: list[str]) -> Iterator[str]:

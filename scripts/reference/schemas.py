@@ -16,6 +16,10 @@ SETTINGS = """# Settings
 These are the keys of the server's [configuration](configuration.md). Sizes are in bytes and times in milliseconds, unless you add a
 [unit](input-formats.md). Ranges are inclusive."""
 
+COMMON = """node_id data_dir bind_address advertise_address bootstrap peers initial_members zone apis[].listen apis[].advertise
+metrics_address log_level storage.plugin compatibility insecure tls.dir auth.required auth.root_password_file encryption.key
+audit.file history.keep_ms history.keep_revisions limits.memory_bytes limits.quota_bytes raft.election_timeout_ms""".split()
+
 PLUGINS = """# Plugin options
 
 Put these into the `options` of a plugin in the [configuration](configuration.md), as in `--set state.options.block_cache_bytes=64MiB` or
@@ -63,7 +67,10 @@ def rows_of(properties: dict[str, Schema], prefix: str = "") -> Iterator[list[st
 def settings_page(file: Path) -> str:
     properties = json.loads(file.read_text())["properties"]
     sections = {name: schema for name, schema in properties.items() if "properties" in schema}
-    parts = [SETTINGS, table(HEADER, rows_of({name: properties[name] for name in properties if name not in sections}))]
+    meanings = {row[0].strip("`"): row[-1] for row in rows_of(properties)}
+    parts = [SETTINGS, "## Common settings", "Most clusters need only some of these. The sections below have their defaults.",
+             table(["key", "meaning"], ([f"`{key}`", meanings[key]] for key in COMMON)),
+             "## Top level", table(HEADER, rows_of({name: properties[name] for name in properties if name not in sections}))]
     for name, schema in sections.items():
         parts += [f"## {name}", schema.get("description", ""), table(HEADER, rows_of({name: schema}))]
     return paragraphs(parts)

@@ -67,7 +67,7 @@ def unknown_words(program, *words):
     """Yields the subcommands and options of a command line that --help does not list."""
     commands, text = [], help_of(program)
     for word in words[:words.index("--")] if "--" in words else words:
-        listed = help_of(program, *commands).partition("Subcommands:")[2]
+        listed = help_of(program, *commands).partition("\nSubcommands")[2]
         if word.startswith("--"):
             if not re.search(rf"{word.split('=')[0]}(?![\w-])", text):
                 yield word

@@ -76,7 +76,7 @@ struct Help {
     bool in_commands = false;
     for (const std::string& line : lines_in_order(result.out)) {
       if (line.starts_with("Example: ")) examples.insert(line.substr(line.find(' ') + 1));
-      if (line == "Subcommands:") in_commands = true;
+      if (line.starts_with("Subcommands")) in_commands = true;
       const size_t begin = line.find_first_not_of(' ');
       if (begin != 2) continue;
       const size_t end =
