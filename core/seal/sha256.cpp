@@ -1,9 +1,9 @@
 #include "seal/sha256.hpp"
 
-#include <boost/algorithm/hex.hpp>
 #include <openssl/evp.h>
 
 #include "base/assert.hpp"
+#include "base/hex.hpp"
 
 namespace kvstore::seal {
 
@@ -28,7 +28,7 @@ std::string sha256(Bytes data) {
 }
 
 std::string sha256_hex(Bytes data) {
-  return boost::algorithm::hex_lower(sha256(data));
+  return to_hex(sha256(data));
 }
 
 }  // namespace kvstore::seal

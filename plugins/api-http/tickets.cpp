@@ -6,7 +6,7 @@
 #include <system_error>
 #include <utility>
 
-#include <boost/algorithm/hex.hpp>
+#include <Poco/DigestEngine.h>
 #include <unistd.h>
 
 namespace kvstore::http {
@@ -14,10 +14,10 @@ namespace {
 
 // kvs_host.random_u64 is predictable, so it cannot make a secret.
 std::string random_ticket() {
-  std::string bytes(24, '\0');
+  Poco::DigestEngine::Digest bytes(24);
   if (::getentropy(bytes.data(), bytes.size()) != 0)
     throw std::system_error(errno, std::generic_category(), "getentropy");
-  return boost::algorithm::hex_lower(bytes);
+  return Poco::DigestEngine::digestToHex(bytes);
 }
 
 // The time does not depend on where the two differ.

@@ -28,6 +28,8 @@ const Names kImpure = {"thread",    "mutex",     "shared_mutex", "condition_vari
 
 // Pure text functions that depend only on the standard library.
 constexpr std::string_view kText = "kvstore/sdk/text/";
+// Descriptors and durable files, which exist only in the SDK.
+constexpr std::string_view kFile = "kvstore/sdk/file.hpp";
 
 // The command line includes the tools, never the reverse.
 const Names kNotForTools = {"boost/", "cli/"};
@@ -44,13 +46,13 @@ const Rule kRules[] = {
     {"core/abi/", "", {}, {"kvstore/abi/"}, {}},
     {"core/sdk/include/kvstore/sdk/text/", "", {}, {kText}, kImpure},
     {"core/sdk/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {"boost/"}},
-    {"core/base/", "", {"base"}, {}, {"boost/"}},
+    {"core/base/", "", {"base"}, {"kvstore/sdk/crc32c.hpp"}, {"boost/"}},
     {"core/seal/", "", {"base", "seal"}, {kText}, {"boost/"}},
     {"core/raft/", "", {"base", "raft"}, {}, kImpure},
     {"core/migration/", "", {"base", "kv", "migration"}, {}, kImpure},
     {"core/wire/", "", {"base", "raft", "kv", "migration", "wire"}, {}, kImpure},
     {"core/kv/", "", {"base", "kv"}, {kText}, kImpure},
-    {"core/data_dir/", "", {"base", "raft", "wire", "data_dir"}, {kText}, {}},
+    {"core/data_dir/", "", {"base", "raft", "wire", "data_dir"}, {kFile, kText}, {}},
     {"core/node/", "", {"base", "raft", "kv", "wire", "node"}, {kText}, kImpure},
     {"core/controller/",
      "",
@@ -73,7 +75,7 @@ const Rule kRules[] = {
     {"examples/log-minimal/", "", {}, {"kvstore/abi/"}, {}},
     {"examples/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {}},
     {"tools/backup/", "", {"base", "seal", "kv", "wire"}, {"kvstore/client/", kText}, kNotForTools},
-    {"tools/common/", "", {"base", "kv"}, {"kvstore/client/", kText}, kNotForTools},
+    {"tools/common/", "", {"base", "kv"}, {"kvstore/client/", kFile, kText}, kNotForTools},
     {"tools/etcd/",
      "",
      {"base", "seal", "kv", "migration", "wire"},
@@ -81,6 +83,11 @@ const Rule kRules[] = {
      kNotForTools},
     {"tools/mirror/", "", {"base", "seal", "kv", "wire"}, {"kvstore/client/", kText}, kNotForTools},
     {"tools/restore/", "", {"base", "seal", "kv", "wire"}, {"kvstore/client/"}, kNotForTools},
+    {"tools/cert/",
+     "",
+     {"base"},
+     {"kvstore/client/", "kvstore/sdk/host_addresses.hpp", kText},
+     kNotForTools},
     {"tools/", "", {}, {"kvstore/client/", "kvstore/sdk/host_addresses.hpp", kText}, kNotForTools},
     // It judges certificates by the same rules as the server.
     {"client/lib/tls.cpp", "", {"base"}, {"kvstore/client/", kText}, {"boost/"}},
@@ -262,11 +269,17 @@ TEST_CASE("the table in core/README.md matches the rules") {
   for (const Rule& rule : kRules) {
     if (!starts_with(rule.folder, "core/") || ends_with(rule.folder, kText)) continue;
     const std::string folder(rule.folder.substr(5));
-    std::string allowed = rule.kvstore.empty() || folder == "abi/" ? "" : "`abi`";
-    if (rule.kvstore == Names{kText}) allowed = "`sdk/text`";
+    std::string allowed;
+    const auto add = [&allowed](std::string_view name) {
+      if (ends_with(name, "/")) name.remove_suffix(1);
+      allowed += (allowed.empty() ? "`" : ", `") + std::string(name) + "`";
+    };
+    for (const std::string_view header : rule.kvstore) {
+      if (folder != "abi/") add(header.substr(header.find('/') + 1));
+      if (header == "kvstore/abi/") break;  // the table omits the SDK's helpers for the ABI
+    }
     for (const std::string_view layer : rule.layers) {
-      if (!starts_with(folder, layer))
-        allowed += (allowed.empty() ? "`" : ", `") + std::string(layer) + "`";
+      if (!starts_with(folder, layer)) add(layer);
     }
     if (allowed.empty()) allowed = "no other module";
     const bool listed = std::ranges::any_of(lines_of(readme->text), [&](std::string_view line) {

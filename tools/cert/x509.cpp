@@ -3,10 +3,11 @@
 #include <algorithm>
 
 #include <arpa/inet.h>
-#include <boost/algorithm/hex.hpp>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
+
+#include "base/hex.hpp"
 
 namespace kvstore::cert {
 namespace {
@@ -31,10 +32,6 @@ std::shared_ptr<T> own(T* object, void (*destroy)(T*)) {
 std::string_view text_of(const ASN1_STRING* text) {
   return {reinterpret_cast<const char*>(ASN1_STRING_get0_data(text)),
           static_cast<size_t>(ASN1_STRING_length(text))};
-}
-
-std::string to_hex(std::string_view bytes) {
-  return boost::algorithm::hex_lower(std::string(bytes));
 }
 
 bool is_ip_address(const std::string& text) {

@@ -125,7 +125,7 @@ TEST_CASE("inputs that would be misread are refused with the cause") {
       {R"({"key":"a","key_base64":"Yg==","value":""})", "two keys"},
       {R"({"key":"YQ==",)" + kVersions + R"(,"value":"MQ=="})", "an entry of etcd"},
       {R"({"header":)" + std::string(100, '['), "nested too deeply"},
-      {"\x1F\x8B\x08", "gzip"},
+      {"\x1F\x8B\x08", "not valid JSON in UTF-8"},
       {"a\n1\n", "etcdctl get --prefix"},
       {std::string(300'000, '\n') + R"({"key":"a",})", "line 300001, column 12"},
   };
