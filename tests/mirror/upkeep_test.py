@@ -8,7 +8,7 @@ import time
 
 from harness.disks import with_small_disks
 from harness import MIB, Cluster, Etcd, equal, wait_for
-from mirrors import Mirror, await_copy, copy_once, ok, put, status
+from mirrors import Mirror, await_copy, copy_once, mirror, ok, put, status
 from switch_test import proxy
 
 
@@ -64,6 +64,7 @@ def test_a_stopped_base_leaves_no_upload():
         fill(source, 40)
         with Mirror(source, address):
             wait_for("two uploads", lambda: len(uploads) >= 2)
+        mirror("promote", None, standby, "--detach", "--yes")  # it serves no snapshot until then
         assert len(ok(standby[0], "GET", "/admin/snapshot")) < MIB
 
 
