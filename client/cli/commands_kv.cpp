@@ -362,6 +362,7 @@ void add_list_command(CLI::App& app, Options& options) {
 
 void add_delete_command(CLI::App& app, Options& options) {
   CLI::App& del = add_command(app, options, "delete", run_delete, "Delete one or more keys");
+  del.alias("del");
   CLI::Option* key = del.add_option("KEY", options.key, "The key");
   key->type_name("");
   del.add_option("--prefix", options.prefix, "Delete all keys with this prefix, in chunks");

@@ -85,8 +85,12 @@ void collect(const CLI::App& app, const CLI::App* parent, const std::string& pat
   out->contexts.push_back(std::move(context));
   if (!path.empty()) out->paths.insert(path);
   for (const CLI::App* command : commands) {
-    collect(*command, parent == nullptr ? &app : parent,
-            (path.empty() ? "" : path + " ") + command->get_name(), out);
+    std::vector<std::string> names = command->get_aliases();
+    names.push_back(command->get_name());
+    for (const std::string& name : names) {
+      collect(*command, parent == nullptr ? &app : parent, (path.empty() ? "" : path + " ") + name,
+              out);
+    }
   }
 }
 

@@ -74,7 +74,8 @@ def text_block(text: str) -> str:
 
 
 def subcommands_of(command: Help) -> list[tuple[str, str]]:
-    return [item for heading, items in command.lists.items() if heading.startswith("Subcommands") for item in items]
+    return [(names.split(",")[0], summary) for heading, items in command.lists.items() if heading.startswith("Subcommands")
+            for names, summary in items]
 
 
 def sections_of(program: Path, words: list[str]) -> Iterator[str]:

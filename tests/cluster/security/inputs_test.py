@@ -5,12 +5,13 @@ Method: runs the client against real nodes.  tests/unit/sdk/text_test.cpp has th
 """
 import base64
 import json
+import subprocess
 import tempfile
 from pathlib import Path
 
 from accounts import FAST_HASH, ok
 from client_test import Client, client_of
-from harness import Cluster, basic, equal
+from harness import TIMEOUT, Cluster, basic, equal
 from harness.pki import write
 
 BOM = "\ufeff"

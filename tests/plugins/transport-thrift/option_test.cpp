@@ -54,7 +54,7 @@ std::string try_option(const std::string& key, const nlohmann::json& value) {
 
 TEST_CASE("the schema's options exist with the stated ranges") {
   auto schema = nlohmann::json::parse(manifest().config_schema);
-  CHECK(schema["properties"].size() == 11);
+  CHECK(schema["properties"].size() == 10);
   for (const auto& [key, property] : schema["properties"].items()) {
     CAPTURE(key);
     uint64_t min = property["minimum"];

@@ -191,6 +191,7 @@ TEST_CASE("fish completes commands, options and their arguments") {
   Set options = Help({"delete"}).options;
   options.insert(program.options.begin(), program.options.end());
   CHECK(complete("delete put --") == options);
+  CHECK(complete("del --") == options);
   CHECK(complete("list --count --format ") == Set{"json", "table"});
   CHECK(complete("--format=j") == Set{"--format=json"});
   CHECK(complete("completion ") == Set{"bash", "fish", "zsh"});

@@ -191,7 +191,7 @@ TEST_CASE("put without a value reads standard input, which must not be empty") {
 }
 
 TEST_CASE("--prefix may follow its value") {
-  CHECK(Parse({"--timeout", "2s", "delete", "p/", "--dry-run", "--prefix"}).options.prefix == "p/");
+  CHECK(Parse({"--timeout", "2s", "del", "p/", "--dry-run", "--prefix"}).options.prefix == "p/");
   CHECK(Parse({"watch", "p/", "--prefix", "--", "cat"}).options.watch.prefix == "p/");
   CHECK(Parse({"delete", "--prefix", "--odd"}).options.prefix == "--odd");
 }
@@ -232,8 +232,8 @@ TEST_CASE("usage errors exit with 2 and one line that names what is wrong") {
       {{"lease", "keep-alive", "7"}, "did you mean 'keepalive'?"},
       {{"delete", "k", "--dryrun"}, "did you mean '--dry-run'?"},
       {{"\x1b[2J"}, "'\\x1b[2J'\n"},
-      {{"delete", "--prefix"}, "--prefix"},
-      {{"delete", "", "--prefix"}, "--prefix is empty"},
+      {{"del", "--prefix"}, "--prefix"},
+      {{"del", "", "--prefix"}, "--prefix is empty"},
       {{"get", "k", "--count"}, "--prefix"},
       {{"list", "a", "--prefix", "b"}, "--prefix"},
       {{"watch", "a", "b"}, "unexpected argument 'b'"},
