@@ -52,7 +52,7 @@ struct Source {
   std::ifstream in;
   uint64_t line_number = 0;
   std::string line;
-  bool is_text = true;
+  bool is_text = true;  // the lines since the last record
   Json record;
   std::tuple<std::string, std::string, uint64_t> order;  // time, node, sequence number
 
@@ -68,12 +68,14 @@ struct Source {
   // Reads the next record.  Returns false at the end.  Reports and skips other lines.
   bool next(std::ostream& err) {
     while (read_line()) {
-      if (++line_number == 1) is_text = sdk::is_utf8(line);
-      if (!is_text) return false;
+      ++line_number;
       record = sdk::parse_json<Json>(line);
       order = {text(record, "ts"), text(record, "node"), number(record, "seq")};
-      if (!std::get<0>(order).empty()) return true;
-      err << escape(path) << ':' << line_number << ": skipped an incomplete or damaged line\n";
+      if (!std::get<0>(order).empty()) return is_text = true;
+      // A compressed file would otherwise get a message for each of its lines.
+      if (is_text)
+        err << escape(path) << ':' << line_number << ": skipped an incomplete or damaged line\n";
+      is_text = is_text && sdk::is_utf8(line) && line.find('\0') == line.npos;
     }
     return false;
   }

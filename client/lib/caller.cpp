@@ -30,9 +30,10 @@ std::string join(const std::vector<std::pair<std::string, std::string>>& notes) 
 // Minimum time for an attempt.  A shorter one only makes the outcome unknown.
 constexpr milliseconds kAttemptMin{250};
 
-// The last part of a call's time, in which no retry begins.
-milliseconds reserve_of(const Call& call, milliseconds timeout) {
-  return call.is_urgent ? milliseconds(0) : std::min(kAttemptMin, timeout / 3);
+// The last part of a call's time, in which no retry begins.  `share` is a third of that time.
+milliseconds reserve_of(const Call& call, Clock::duration share) {
+  if (call.is_urgent) return milliseconds(0);
+  return std::min(kAttemptMin, std::chrono::duration_cast<milliseconds>(share));
 }
 
 // Gives the server a slightly shorter timeout than the client's, because an error response is more
@@ -291,7 +292,8 @@ Caller::Step Caller::attempt(const Call& call, Progress& progress) {
   Connection& connection = connections_[current_];
   const bool is_refused =
       call.is_write && progress.last_error && !progress.unknown && !progress.notes.empty();
-  if (now >= progress.deadline - (is_refused ? reserve_of(call, timeout_) : milliseconds(0))) {
+  if (now >=
+      progress.deadline - (is_refused ? reserve_of(call, progress.share) : milliseconds(0))) {
     progress.note(connection.endpoint().url(), "not tried, no time left");
     return Step::kNextServer;
   }
@@ -330,7 +332,8 @@ Caller::Step Caller::send(const Call& call, HttpRequest request, Progress& progr
   } else if (!call.is_write || (body_bytes(call) <= kLargeBytes && retries_unknown(call))) {
     // Two kinds of write get all the remaining time: one without an id, whose outcome would
     // otherwise be unknown, and a large one, which is expensive to resend.
-    const Clock::duration least = call.is_write ? reserve_of(call, timeout_) : milliseconds(0);
+    const Clock::duration least =
+        call.is_write ? reserve_of(call, progress.share) : milliseconds(0);
     limit = std::max(limit / progress.shares(), std::min(limit, least));
     if (progress.is_persistent && progress.spares_time)
       limit = std::min(limit, (progress.deadline - now) / 2);
@@ -383,7 +386,7 @@ Caller::Step Caller::await_pending(const Call& call, Deadline until, Progress& p
 // Returns false if there is no time for another round.  A pending attempt may set the result.
 bool Caller::wait_for_next_round(const Call& call, Progress& progress) {
   const auto left = std::chrono::duration_cast<milliseconds>(progress.deadline - Clock::now());
-  const auto spare = left - reserve_of(call, timeout_);
+  const auto spare = left - reserve_of(call, timeout_ / 3);
   // Near the deadline, the pauses shrink so that the remaining time is used.
   const auto wait =
       std::max(std::min({progress.backoff, progress.pause_max, spare / 2}), kBackoffFirst);

@@ -30,6 +30,8 @@ def create(cluster, name, replicas):
 
 def delete(cluster, name):
     ledger = cluster.ledgers.pop(name, None)
+    if ledger and ledger.survivors is not None:
+        cluster.needs_rejoin = True  # the standbys keep their copies of a lost keyspace
     code = cluster.command("keyspace", "delete", name, "--force").returncode
     if ledger and code == 0 and is_writable(cluster, ledger):
         cluster.report(1, f"{name} acknowledges a write after its deletion")

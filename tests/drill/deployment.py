@@ -79,6 +79,7 @@ class Deployment(Cluster):
         self.key_flags = ["--key-file", new_key(self.dir / "backup.key")] if features.encryption else []
         self.broken = {}  # the first evidence against each promise, by its number
         self.standbys, self.mirrors = [], []  # see sites.py
+        self.needs_rejoin = False
         self.peers = SimpleNamespace(cut_off=None)  # with the feature `relays`, their Peers
         self.client, self._numbers = [CLIENT, *(["--tls", self.tls] if pki else [])], itertools.count(1)
         while len(self.nodes) < NODES_MAX:

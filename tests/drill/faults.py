@@ -189,7 +189,8 @@ def lose_cluster(cluster, seed):
     check_restored(cluster, "default", ledger, ledger.surviving_count)
     if cluster.standbys:
         sites.stop_mirrors(cluster)  # a mirror exits if its source was restored
-        repair(cluster, needs_rejoin=True)  # a rejoin needs all keyspaces
+        cluster.needs_rejoin = True
+        repair(cluster)  # a rejoin needs all keyspaces
     return True
 
 

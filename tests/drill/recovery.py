@@ -153,7 +153,7 @@ def await_writes(cluster, promise, ledgers):
                        lambda ledger=ledger: is_writable(cluster, ledger))
 
 
-def repair(cluster, needs_rejoin=False):
+def repair(cluster):
     """Afterwards, all members run, no replica moves, and each keyspace has a ledger."""
     revive(cluster)
     free_disks(cluster)
@@ -170,7 +170,8 @@ def repair(cluster, needs_rejoin=False):
     cluster.expect(5, "all keyspaces to be ok", lambda: settle_keyspaces(cluster))
     await_replicas(cluster)
     await_writes(cluster, 5, cluster.ledgers.values())
-    if cluster.standbys and (needs_rejoin or recoverable):
+    if cluster.standbys and (cluster.needs_rejoin or lost):
+        cluster.needs_rejoin = False
         rejoin(cluster, cluster.nodes)
     for check in AFTER_EACH_REPAIR:
         check(cluster)

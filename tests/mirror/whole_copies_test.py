@@ -9,7 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from harness import CLIENT, Cluster, equal, wait_for
 from harness.relay import Relay
-from mirrors import Mirror, await_whole_copy, client, create, keys, listed, mirror, ok, request, status, turn_auth_on, urls
+from mirrors import (Mirror, await_whole_copy, client, create, keys, listed, mirror, ok, request, rolled_back, status,
+                     turn_auth_on, urls)
 from whole_test import FAST_LOGINS, copy_all_once, create_with_key, put, roles
 
 from backup.agent import Agent
@@ -32,7 +33,7 @@ def await_first_step(standby, name):
     wait_for("the first step", lambda: name in listed(standby) and status(standby, name)["version"] != 0)
 
 
-def test_a_first_copy_is_not_saved_as_an_empty_keyspace():
+def test_a_first_copy_is_not_taken_for_an_empty_keyspace():
     with Cluster() as east, Cluster() as west, holding_back(west[0], {"late"}) as target, Mirror(east, target):
         put(east, "default")
         await_whole_copy(east, west)
@@ -41,6 +42,7 @@ def test_a_first_copy_is_not_saved_as_an_empty_keyspace():
         save = [CLIENT, "--server", urls(west), "--timeout=1s", "snapshot", "save", west.dir / "all.snapshot"]
         done = subprocess.run(save, capture_output=True, text=True, check=False)
         assert done.returncode == 3 and "keyspace 'late'" in done.stderr, done
+        assert "--without late" in mirror("promote", None, west, "--detach", "--yes", code=5)
 
 
 def test_an_outdated_namesake_counts_as_missing():
@@ -100,6 +102,20 @@ def test_force_does_not_delete_later_what_it_has_spared():
                 put(other, "jobs", key)
             create(other[0], "later")
             wait_for("a further look at the catalog", lambda: "later" in listed(west))
+        equal(keys(west, "jobs"), ["k", "only"])
+
+
+def test_force_does_not_replace_later_what_it_was_refused():
+    with Cluster() as east, Cluster() as west:
+        create_with_key(east, "jobs")
+        with rolled_back(east[0]):
+            put(east, "jobs", "only")
+            copy_all_once(east, west)
+        with Mirror(east, west, "--force") as running:
+            running.await_log("cannot go back")
+            for key in "abc":
+                put(east, "jobs", key)
+            running.await_log("'mirror rejoin'")
         equal(keys(west, "jobs"), ["k", "only"])
 
 

@@ -236,7 +236,7 @@ void ClusterMirror::run_keyspaces(Site& source, Site& target) {
     keyspaces_.push_back({original->name, ids, std::make_unique<PairMirror>(std::move(own), log)});
   }
   // As in each keyspace, --force applies only once.
-  if (listed_ && missing_.empty()) options_.force = false;
+  if (listed_ && !forces_catalog_) options_.force = false;
 }
 
 void ClusterMirror::complete_report(kv::MirrorReport* report) {

@@ -22,7 +22,8 @@ using nlohmann::json;
 // These return true if `from` is the source of the standby, and has auth on.
 bool is_secured_kvstore(SideOptions from, const kv::MirrorPeer& source, const Error& why) {
   if (why.code == "open_standby") return true;
-  from.client.cluster = source.id;  // another cluster says so before it asks for a login
+  // Another cluster says so before it asks for a login.  One at the same address has replaced it.
+  if (source.address != from.address()) from.client.cluster = source.id;
   // With a login that works, the feed closes the standby, and brings root's password.
   const Failure failed = failure_of(Side::open(from));
   return failed && (failed->kind == client::ErrorKind::kUnauthenticated ||

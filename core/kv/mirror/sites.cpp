@@ -142,7 +142,8 @@ Strings unready_keyspaces(const Site& site, Promotion promotion) {
     const std::optional<MirrorSide>& its = keyspace.status;
     const bool is_ready =
         its && (its->is_primary() ||
-                (its->version != 0 && (its->can_take_over() || promotion == Promotion::kDetach)));
+                (its->version != 0 && (its->can_take_over() ||
+                                       (promotion == Promotion::kDetach && !is_empty_copy(*its)))));
     if (!is_ready && std::ranges::count(names, keyspace.name) == 0) names.push_back(keyspace.name);
   }
   return names;

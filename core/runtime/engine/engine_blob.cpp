@@ -96,15 +96,17 @@ Status begin(kvs_blob* b) {
   const Engine::Parts& parts = b->engine->parts();
   const std::shared_ptr<const NodeView> node = b->engine->view();
   if (!node) return {Code::kUnreachable, "this node has not started yet"};
+  const kv::MirrorStatePtr role = parts.machine->role();  // not newer than the view
   Result<std::unique_ptr<kv::View>> view = parts.state->open_view();
   if (!view) return view.status();
   Result<kv::Revisions> revisions = kv::read_revisions(**view);
   if (!revisions) return revisions.status();
   if (Status s = gate.recheck(view->get(), &b->verdict, kSnapshotAccess); !s.ok()) return s;
   // Its restore would be a primary without keys.
-  if (const kv::MirrorStatePtr role = parts.machine->role();
-      role && role->role == kv::MirrorRole::kCopying && revisions->current <= 1)
-    return {Code::kUnreachable, "this standby still waits for its first copy: try again"};
+  if (role && role->role == kv::MirrorRole::kCopying && revisions->current <= 1)
+    return {Code::kUnreachable,
+            "this keyspace still waits for its first copy: try again, or delete it if its source "
+            "is lost"};
   b->view = std::move(*view);
   // In either format, this refuses a node that has no state of its cluster yet.
   Result<std::string> header =

@@ -205,6 +205,11 @@ def test_refuses_while_the_file_cannot_be_written():
         equal([line["ops"][0]["key_sha256"] for line in records(old) + records(node.audit)
                if "ops" in line], [hashlib.sha256(key).hexdigest() for key in (b"first", b"third")])
         equal(len(search(old, node.audit, "--key=third").stdout.splitlines()), 1)
+        text = node.audit.read_text()
+        old.write_bytes(b"\xff\n" + text.encode())
+        equal(len(search(old, "--key=third").stdout.splitlines()), 1)
+        old.write_bytes(text.encode("utf-16-le"))
+        assert "not text in UTF-8" in search(old, code=5).stderr
 
 
 def test_client_merges_nodes_and_rotated_files():

@@ -277,8 +277,8 @@ Failure Agent::tick_on_primary(const client::TxnResult& current) {
   if (status) {
     const auto written =
         write_status(current.info.cluster, items.empty() ? 0 : items.front().mod_revision);
-    if (!written && written.error().kind == client::ErrorKind::kConditionFailed)
-      return std::nullopt;
+    // The holder may have just released the key, and the next tick may be minutes away.
+    if (!written && written.error().kind == client::ErrorKind::kConditionFailed) return tick();
     if (written) (home_ ? home_revision : status_revision_) = written->revision;
     // A cluster that refuses writes, for example with a full disk, still gets its backups.
     if (!written && !home_) monitor_.log_failure("write " + key_, written.error());
