@@ -76,7 +76,7 @@ class Runner {
       monitor_.set_error(error.message);
       const bool is_refused = is_permanent(error) && !may_pass(error);
       if (is_refused && !options_.part) return error;
-      // What --force could not replace now must not go later, when the source has had more writes.
+      // A copy that --force could not replace must stay, even once the source has had more writes.
       if (is_refused) options_.force = false;
       monitor_.set_activity(error.message);
       pause = lacks_space_ && error.code == "no_space" ? kNoSpacePause
