@@ -1,6 +1,7 @@
 find_package(Poco REQUIRED COMPONENTS Foundation Net)
 find_package(OpenSSL 3.0 REQUIRED)
 find_package(CLI11 REQUIRED)
+find_path(KVS_DATE_HEADERS date/date.h REQUIRED)
 find_package(fmt REQUIRED)
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
@@ -49,8 +50,9 @@ add_library(kvstore_client_cli STATIC
   cli/command.cpp cli/completion.cpp cli/display.cpp cli/json_out.cpp cli/options.cpp
   cli/arguments.cpp cli/commands_export.cpp cli/commands_undo.cpp cli/scratch_value.cpp cli/undo_plan.cpp cli/undo_time.cpp
   cli/help.cpp cli/help_notes.cpp cli/progress.cpp cli/prune_old_data.cpp
-  cli/run.cpp cli/snapshot_convert.cpp cli/snapshot_input.cpp cli/snapshot_save.cpp cli/set_aside.cpp cli/value_io.cpp)
+  cli/run.cpp cli/snapshot_convert.cpp cli/snapshot_input.cpp cli/snapshot_save.cpp cli/set_aside.cpp cli/time_text.cpp cli/value_io.cpp)
 target_include_directories(kvstore_client_cli PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/cli)
+target_include_directories(kvstore_client_cli SYSTEM PRIVATE ${KVS_DATE_HEADERS})
 target_compile_definitions(kvstore_client_cli PRIVATE KVS_VERSION="${PROJECT_VERSION}")
 target_link_libraries(kvstore_client_cli
   PUBLIC kvstore_client kvstore_client_bench PRIVATE kvstore_commit CLI11::CLI11 fmt::fmt nlohmann_json::nlohmann_json)

@@ -35,7 +35,7 @@ find_package(nlohmann_json REQUIRED)
 if(POLICY CMP0167) # Boost's headers alone suffice, and only CMake's own module finds them
   cmake_policy(SET CMP0167 OLD)
 endif()
-find_package(Boost 1.74 REQUIRED)
+find_package(Boost 1.81 REQUIRED)
 find_package(SQLite3 REQUIRED)
 if(NOT TARGET SQLite3::SQLite3) # the name in Debian's CMake
   add_library(SQLite3::SQLite3 ALIAS SQLite::SQLite3)

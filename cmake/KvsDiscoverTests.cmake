@@ -26,6 +26,10 @@ function(kvs_add_cases area command environment properties alone in_turn)
     # doctest reports success when a filter selects nothing.
     set_tests_properties(${area}.${case} PROPERTIES ${properties} ENVIRONMENT "${environment}"
       FAIL_REGULAR_EXPRESSION "test cases: +0 ")
+    # The cases on real servers that scripts/test --quick runs.
+    if(${area}.${case} MATCHES "^(cli|routes|docs.pages|backup.run|mirror.copy|sharding.http|grpc.(kv|etcdctl|native)|releases.data-every)[-.]")
+      set_tests_properties(${area}.${case} PROPERTIES LABELS quick)
+    endif()
     list(FIND alone ${case} position)
     if(position GREATER -1)
       set_tests_properties(${area}.${case} PROPERTIES RUN_SERIAL TRUE)

@@ -19,7 +19,7 @@ const (
 	groupSizeMax   = 32
 	sharedBytesMax = 16 << 10 // of a key and its value
 	gatherTime     = time.Millisecond
-	suspension     = time.Minute // after a refusal, such as that of an older server
+	suspension     = time.Minute // after a refusal, such as that of a proxy
 )
 
 // sharing sends concurrent puts and deletes in one request. A group leaves once it has half of the

@@ -5,13 +5,13 @@
 #include <kvstore/sdk/text/duration.hpp>
 #include <kvstore/sdk/text/keyspace_name.hpp>
 #include <kvstore/sdk/text/size.hpp>
-#include <kvstore/sdk/text/time.hpp>
 
 #include <fmt/format.h>
 
 #include "common/process.hpp"
 #include "data_dir/layout.hpp"
 #include "display.hpp"
+#include "time_text.hpp"
 #include "wire/snapshot_file.hpp"
 
 namespace kvstore::cli {
@@ -68,8 +68,10 @@ std::chrono::milliseconds require_duration(const std::string& option, const std:
 }
 
 uint64_t require_time(const std::string& option, const std::string& text) {
-  if (const auto ms = sdk::parse_time_ms(text, tools::unix_time_ms())) return *ms;
-  reject(option, text, sdk::kNotATime);
+  if (const auto ms = parse_time_ms(text, tools::unix_time_ms())) return *ms;
+  reject(option, text,
+         "is not a time: use a value such as 2026-03-01, 2026-03-01T12:30:00+01:00 (UTC if there "
+         "is no zone), or an age such as 2h");
 }
 
 uint64_t require_size(const std::string& option, const std::string& text) {

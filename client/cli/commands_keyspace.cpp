@@ -168,22 +168,10 @@ int run_keyspace_list(const Options& options, client::Client& client, Io& io) {
   return kExitDone;
 }
 
-// A cluster that refuses the condition is too old for it.  The check here can then miss a new key.
-client::Result<client::ResponseInfo> delete_if_empty(client::Client& client,
-                                                     const std::string& name) {
-  auto done = client.delete_empty_keyspace(name);
-  const int status = done ? 0 : done.error().http_status;
-  if ((status != 400 && status != 501) || name == "default") return done;
-  const auto found = client.get_keyspace(name);
-  if (!found) return found.error();
-  if (found->keys == 0U) return client.delete_keyspace(name);
-  const std::string has = found->keys ? "has " + count_text(*found->keys, "key") : "may have keys";
-  return client::Error{client::ErrorKind::kRefused, "not_empty", "the keyspace " + has};
-}
-
 int run_keyspace_delete(const Options& options, client::Client& client, Io& io) {
   const std::string& name = options.keyspaces.keyspace.name;
-  const auto done = options.force ? client.delete_keyspace(name) : delete_if_empty(client, name);
+  const auto done =
+      options.force ? client.delete_keyspace(name) : client.delete_empty_keyspace(name);
   if (!done) {
     client::Error error = done.error();
     if (error.code == "not_empty") error.message += ": pass --force to delete it with all its data";

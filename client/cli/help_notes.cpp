@@ -132,8 +132,7 @@ returns when the node has its old role and all its replicas, and can be repeated
 directory can then never rejoin.
 
 If a keyspace has no quorum without that directory, the command needs --force.  It then
-repairs the other keyspaces and exits with 5: run 'keyspace recover' next.  Below feature
-level 16, use 'member remove --force', 'member add' and 'member replace NAME NAME' instead.
+repairs the other keyspaces and exits with 5: run 'keyspace recover' next.
 )"},
     {"member drain", R"(
 The replica of default stays.  The node gets no new replicas until --undo or its rebuild.
@@ -142,7 +141,7 @@ replica and exit with 5.  Recover or delete that keyspace first.
 )"},
     {"cluster recover", R"(
 Use this only if the lost nodes will never return.  If they are only cut off, you get two
-clusters that both accept writes.  It needs feature level 17, and with auth the user root as
+clusters that both accept writes.  With auth, it needs the user root as
 the asked node knows it.  After an interruption, wait a few seconds and repeat the command.
 
 The cluster keeps its users, leases, other members and keyspaces.  Each node briefly refuses
@@ -180,7 +179,7 @@ LAST BACKUP is up to 20 s late.  It is none if no agent is storing files.
 AUTH has "separate" for a keyspace that admits no cluster users: see 'auth unify'.
 )"},
     {"keyspace delete", R"(
-It also needs --force if the keyspace has no leader.  From feature level 18, only a mirror can
+It also needs --force if the keyspace has no leader.  Only a mirror can
 add a key between the check for keys and the deletion.
 
 A new keyspace of the same name starts at revision 1, with another cluster id.  kvstore's
@@ -392,8 +391,8 @@ The files of the other keyspaces are in FILE.keyspaces.  If --output is a direct
 there.  A keyspace that the primary lacks is saved as NAME.snapshot, and then deleted.
 If a keyspace of the old primary has lost its quorum, recover or delete it once that is fenced.
 
-The revision at which two histories parted can be unknown: after 60 switches, below feature level
-15, between two copies of etcd, or after a start from old disks.  A mirror may then exit instead of
+The revision at which two histories parted can be unknown: after 60 switches,
+between two copies of etcd, or after a start from old disks.  A mirror may then exit instead of
 fencing, and the file has every key that differs.
 
 With --also, the further files are FILE.2 and so on, and the command prints the order in which

@@ -118,11 +118,6 @@ mirror::Failure KeyspaceRejoin::fence(mirror::Side& former) {
 }
 
 mirror::Failure KeyspaceRejoin::promote(const kv::PromoteStep& step, const mirror::Side& former) {
-  if (const uint64_t level = primary_.status().feature_level; level < kv::kLineageLevel) {
-    return mirror::refusal(
-        fmt::format("{} has feature level {}, and needs {} to replace {}: finish its upgrade",
-                    primary_.address(), level, kv::kLineageLevel, former.address()));
-  }
   if (mirror::Failure failed = primary_.take(step)) return failed;
   io_.err << escape(fmt::format(
                  "{} is the primary from revision {} on, above all revisions of {}. Its clients "

@@ -43,10 +43,6 @@ bool confirm_promotion(const Options& options, mirror::Site& site, Io& io) {
   } else {
     io.err << "Any writes that its successor has accepted will be missing.\n";
   }
-  if (!options.mirror.detaches && status.feature_level < kv::kLineageLevel) {
-    io.err << "Below feature level " << kv::kLineageLevel
-           << ", a restored source or another promoted standby may issue the same revisions.\n";
-  }
   return options.mirror.is_confirmed || confirm("Promote it?", io);
 }
 

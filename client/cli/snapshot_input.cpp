@@ -5,7 +5,6 @@
 #include <fstream>
 
 #include <fcntl.h>
-#include <fmt/format.h>
 
 #include "base/codec.hpp"
 #include "etcd/archive.hpp"
@@ -19,9 +18,9 @@ bool may_be_snapshot(Bytes head) {
   return head.starts_with("KVS") || etcd::Bolt::has_magic(head);
 }
 
-Result<std::string> read_archived_head(int fd, const etcd::ArchivedFile& file) {
+Result<std::string> read_archived_head(const etcd::NamedFile& file) {
   std::string head;
-  const Status read = etcd::extract(fd, file, [&](Bytes piece) {
+  const Status read = file.read([&](Bytes piece) {
     head += piece.substr(0, etcd::kHeadBytes - head.size());
     return head.size() < etcd::kHeadBytes ? Status() : Status(Code::kEnd);
   });
@@ -42,14 +41,12 @@ Result<SnapshotInput> SnapshotInput::open(const std::string& path, Io& io, bool 
   SnapshotInput input;
   if (Status s = input.open_source(path, io); !s.ok()) return s;
   const bool is_plain = may_be_snapshot(input.head_);
-  const Bytes format = is_plain ? "" : etcd::archive_format(input.head_);
-  const bool is_packed = format == "gzip" || format == "zip";
+  const bool is_packed = !is_plain && etcd::is_archive(input.head_);
   Status status;
-  if (!is_packed && !format.empty()) {
-    status = {Code::kUnsupported,
-              fmt::format("it is packed with {}, and only gzip and zip are supported: unpack it "
-                          "first, or through a pipe with - as FILE",
-                          format)};
+  if (!is_plain && !is_packed && !input.head_.empty()) {
+    status = corrupt(
+        "not a kvstore snapshot, a file of etcd, or either of them in gzip or zip: unpack other "
+        "formats first, or through a pipe with - as FILE");
   } else if (input.stream_ && (is_packed || input.is_etcd() || input.needs_selection() ||
                                (is_plain && is_read_twice))) {
     // Refuse a wrong header before a pipe fills the disk.
@@ -57,7 +54,7 @@ Result<SnapshotInput> SnapshotInput::open(const std::string& path, Io& io, bool 
     if (status.ok())
       status = input.copy_from([&](tools::ByteSink sink) { return input.read_stream(sink); });
   }
-  if (status.ok() && is_packed) status = input.unpack(format);
+  if (status.ok() && is_packed) status = input.unpack();
   if (!status.ok()) return input.named(status);
   return input;
 }
@@ -179,28 +176,23 @@ Status SnapshotInput::copy_from(FunctionRef<Status(tools::ByteSink)> source) {
 }
 
 // RKE puts the state of its cluster next to the snapshot, so the content selects the file.
-Status SnapshotInput::unpack(Bytes format) {
-  using Files = std::vector<etcd::ArchivedFile>;
-  const Result<Files> files =
-      format == "zip" ? etcd::list_zip(fd(), bytes_) : Files{{.data = {0, bytes_}}};
+Status SnapshotInput::unpack() {
+  const Result<std::vector<etcd::NamedFile>> files = etcd::open_archive(fd(), head_);
   if (!files) return files.status();
-  Files snapshots;
-  std::string problem = "no snapshot of kvstore or etcd";
-  for (const etcd::ArchivedFile& file : *files) {
-    const Result<std::string> head = read_archived_head(fd(), file);
+  const etcd::NamedFile* snapshot = nullptr;
+  for (const etcd::NamedFile& file : *files) {
+    const Result<std::string> head = read_archived_head(file);
     if (!head) return head.status();
-    if (may_be_snapshot(*head)) {
-      snapshots.push_back(file);
-      head_ = *head;
-    } else if (const Bytes inner = etcd::archive_format(*head); !inner.empty()) {
-      problem = fmt::format("a file that is packed with {}: unpack it first", inner);
-    }
+    if (!may_be_snapshot(*head)) continue;
+    if (std::exchange(snapshot, &file) != nullptr)
+      return invalid("it contains several snapshots: unpack the one that you want");
+    head_ = *head;
   }
-  if (snapshots.size() > 1) problem = "several snapshots: unpack the one that you want";
-  if (snapshots.size() != 1)
-    return invalid(fmt::format("the {} file contains {}", format, problem));
-  etcd_wal_ = etcd::find_wal(fd(), *files, snapshots[0]);
-  return copy_from([&](tools::ByteSink sink) { return etcd::extract(fd(), snapshots[0], sink); });
+  if (snapshot == nullptr)
+    return invalid(
+        "it contains no snapshot of kvstore or etcd: unpack an inner archive, such as tar, first");
+  etcd_wal_ = etcd::find_wal(*files, snapshot->name);
+  return copy_from(snapshot->read);
 }
 
 Status SnapshotInput::read(const seal::KeyPtr& key, Progress* progress,

@@ -44,7 +44,7 @@ class SnapshotInput {
   // Requires is_etcd().
   Result<etcd::File> open_etcd() const { return etcd::File::open(fd()); }
   // The write-ahead log, if the content is the database in a data directory of etcd.
-  const std::optional<std::vector<etcd::WalFile>>& etcd_wal() const { return etcd_wal_; }
+  const std::optional<std::vector<etcd::NamedFile>>& etcd_wal() const { return etcd_wal_; }
   // Decrypts a whole snapshot of kvstore and feeds it to `reader`.  Also passes the encrypted bytes
   // to `sink`, if set.  Errors other than those of `sink` name the file.
   Status read(const seal::KeyPtr& key, Progress* progress, wire::SnapshotFileReader* reader,
@@ -57,7 +57,7 @@ class SnapshotInput {
   Status open_source(const std::string& path, Io& io);
   Status read_stream(tools::ByteSink sink);
   Status copy_from(FunctionRef<Status(tools::ByteSink)> source);
-  Status unpack(Bytes format);
+  Status unpack();
   Status read_trailer(const seal::KeyPtr& key);
   Status read_part(tools::ByteSink sink);
   int fd() const { return copy_ ? copy_->fd() : file_.get(); }
@@ -68,7 +68,7 @@ class SnapshotInput {
   sdk::Fd file_;
   std::optional<tools::ScratchFile> copy_;
   std::unique_ptr<std::istream> stream_;  // the bytes after head_, unless there is a file
-  std::optional<std::vector<etcd::WalFile>> etcd_wal_;
+  std::optional<std::vector<etcd::NamedFile>> etcd_wal_;
   backup::Manifest manifest_;
   std::optional<backup::ManifestEntry> part_;  // the selected keyspace
   uint64_t part_offset_ = 0;

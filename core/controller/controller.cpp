@@ -51,7 +51,6 @@ void Controller::add_verbs() {
   };
   static_assert(handles_all_verbs(Verb::Server::kCluster, kHandlers));
   for (const VerbHandler<Controller>& handler : kHandlers) {
-    if (handler.name == "cluster.replace" && !catalog_.is_supported()) break;
     group_.router.add(handler, this);
   }
 }

@@ -74,9 +74,6 @@ class Controller final : public Supervisor {
     changes_.fail_all(code, message);
   }
   Status check_serving() const override;
-  Status check_verb(const Control& control) const override {
-    return changes_.check_forwardable(control);
-  }
   bool join(const wire::ClusterId& cluster) override { return formation_.join(cluster); }
   bool may_found() const override { return formation_.bootstraps(); }
   bool awaits_voter() const override;

@@ -32,16 +32,15 @@ struct ChangePosition {
   auto operator<=>(const ChangePosition&) const = default;
 };
 
-// The feature level of a new cluster.  Lower levels used other formats and are unsupported.
+// The feature level of an empty state.  Lower levels used other formats and are unsupported.
 inline constexpr uint32_t kFeatureLevelMin = 3;
+// The level of the previous release, which every member must support.  A leader raises an older
+// state to it before any other command, so lower levels matter only to stored data and old entries.
+inline constexpr uint32_t kFeatureLevelFloor = 19;
 // The highest feature level that this build supports.
 inline constexpr uint32_t kFeatureLevelMax = 20;
 // The feature level that added what etcd's API needs.  README.md lists the changes.
 inline constexpr uint32_t kEtcdLevel = 5;
-// The feature level from which a node can be admitted by its address alone.
-inline constexpr uint32_t kJoinByAddressLevel = 5;
-// The feature level that added access control.
-inline constexpr uint32_t kAuthLevel = 6;
 // The feature level from which each change records its Origin.
 inline constexpr uint32_t kOriginLevel = 7;
 // The feature level from which each user has a share of the leases and of the stored results.
@@ -54,23 +53,14 @@ inline constexpr uint32_t kKeyspacesLevel = 10;
 inline constexpr uint32_t kMirrorLevel = 11;
 // Each version of a key has its origin, which thus outlives a compaction.
 inline constexpr uint32_t kVersionOriginLevel = 12;
-// The feature level that adds alarms.
-inline constexpr uint32_t kAlarmsLevel = 13;
 // The feature level that adds shared leases.
 inline constexpr uint32_t kSharedLeasesLevel = 13;
 // The feature level from which etcd's comparisons of ranges have their own, higher limits.
 inline constexpr uint32_t kWideComparesLevel = 14;
 // The feature level from which a store keeps its lineage through changes of its role.
 inline constexpr uint32_t kLineageLevel = 15;
-// The feature level from which a keyspace can be recovered, and a move be cancelled.
-inline constexpr uint32_t kRecoveryLevel = 16;
 // The feature level from which replicas are verified in parts, and repaired automatically.
 inline constexpr uint32_t kRepairLevel = 17;
-// The feature level from which a keyspace keeps its history if another one fills the disk, and can
-// be deleted on the condition that it is empty.
-inline constexpr uint32_t kIsolationLevel = 18;
-// The feature level that adds LeaseCheckpoint.
-inline constexpr uint32_t kLeaseCheckpointLevel = 19;
 // The feature level from which a new password revokes the service keys that its user made.
 inline constexpr uint32_t kRevocationLevel = 20;
 // The feature level from which a keyspace remembers how many replicas it should have.
@@ -204,11 +194,11 @@ struct Op {
 
 // The properties of a kind of operation.  CONTRIBUTING.md explains how to add one.
 struct OpTraits {
-  const char* name;                   // in the audit log
-  bool writes = false;                // may change keys
-  uint32_t flags = 0;                 // the flags that it accepts
-  bool stores_value = false;          // takes one key, a value and a lease or TTL; needs disk space
-  uint32_t level = kFeatureLevelMin;  // the feature level that introduced it
+  const char* name;           // in the audit log
+  bool writes = false;        // may change keys
+  uint32_t flags = 0;         // the flags that it accepts
+  bool stores_value = false;  // takes one key, a value and a lease or TTL; needs disk space
+  uint32_t level = kFeatureLevelFloor;  // the feature level that it needs
 };
 // In the order of Op::Kind.
 inline constexpr OpTraits kOpTraits[] = {
@@ -218,7 +208,7 @@ inline constexpr OpTraits kOpTraits[] = {
      .stores_value = true},
     {.name = "delete", .writes = true, .flags = kOpPrev | kOpKeysOnly},
     {.name = "get", .flags = kOpKeysOnly | kOpCountOnly | kOpReverse | kOpTotal},
-    {.name = "txn", .level = kEtcdLevel},
+    {.name = "txn"},
 };
 inline constexpr uint8_t kOpKindMax = std::size(kOpTraits);
 
@@ -385,7 +375,6 @@ struct BumpRevision {
   uint64_t revision = 0;
   bool operator==(const BumpRevision&) const = default;
 };
-inline constexpr uint32_t kBumpRevisionLevel = kFeatureLevelMin + 1;
 // Leaves an equal number of revisions for later writes; see private_lease_id().
 inline constexpr uint64_t kBumpRevisionMax = uint64_t{1} << 46;
 inline constexpr uint64_t kRevisionMax = 2 * kBumpRevisionMax - 1;

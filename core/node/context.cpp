@@ -28,7 +28,7 @@ Context::Context(Options options, Identity identity, raft::Restored restored,
   identity_.holds_level = options_.hold_feature_level;
   identity_.keeps_history = options_.history == kKeepUntilCompacted;
   identity_.zone = options_.zone;
-  identity_.version_min = std::max(wire::kVersionMin, applied.feature_level);
+  identity_.version_min = applied.feature_level;
   set_applied(applied);
   earlier_compaction_ = applied.compacted_revision;
 }
@@ -59,13 +59,6 @@ void Context::set_applied(const AppliedReport& report) {
     earlier_compaction_ = applied_.compacted_revision;
   applied_ = report;
   applied_.leases = {};
-  limit_appends();
-}
-
-// The configured size of appends may be above what older members accept.
-void Context::limit_appends() {
-  raft_.limit_appends(
-      std::min(options_.raft.append_bytes_max, options_.payload_bytes_max(applied_.feature_level)));
 }
 
 uint64_t first_number(uint64_t seed, Clock* clock) {

@@ -159,8 +159,6 @@ class Context {
   void set_failure(Status why) { failure_ = std::move(why); }
 
  private:
-  void limit_appends();
-
   Options options_;
   const Ports ports_;
   std::unique_ptr<Supervisor> supervisor_ = std::make_unique<Supervisor>();

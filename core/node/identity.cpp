@@ -1,5 +1,7 @@
 #include "node/identity.hpp"
 
+#include <algorithm>
+
 namespace kvstore::node {
 
 raft::NodeId provisional_id(const std::string& address) {
@@ -11,7 +13,7 @@ raft::NodeId provisional_id(const std::string& address) {
 wire::Handshake make_handshake(const Identity& self, const Membership& membership) {
   wire::Handshake handshake;
   handshake.cluster = self.cluster;
-  handshake.version_min = self.version_min;
+  handshake.version_min = std::max(self.version_min, wire::kVersionMin);
   handshake.version_max = self.version_max;
   handshake.node = self.id.value;
   handshake.name = self.name;

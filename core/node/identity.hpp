@@ -22,7 +22,7 @@ struct Identity {
   std::vector<std::pair<std::string, std::string>> api_addresses;
   std::vector<std::string> plugins;
   // Feature levels: that of the cluster, and the highest that this node supports.
-  uint32_t version_min = wire::kVersionMin;
+  uint32_t version_min = kv::kFeatureLevelMin;
   uint32_t version_max = wire::kVersionMax;
   // See wire::Handshake.
   bool empty = false;

@@ -17,8 +17,7 @@ struct MemberInfo {
   std::string name;             // unique in the cluster
   std::string address;          // advertised Raft address; unique in the cluster
   raft::NodeId admission_id{};  // Admission::id
-  // It hosts only other keyspaces than `default`.  This never changes.  Requires
-  // kv::kKeyspacesLevel.
+  // It hosts only other keyspaces than `default`.  This never changes.
   bool host_only = false;
   bool operator==(const MemberInfo&) const = default;
 };
@@ -29,7 +28,7 @@ struct Admission {
   std::string address;
   bool learner = false;  // stays a learner
   // Set if the node was added by address alone. It is then recognized by its advertised address,
-  // and `name` is a placeholder. Requires kv::kJoinByAddressLevel.
+  // and `name` is a placeholder.
   raft::NodeId id{};
   bool host_only = false;
   bool operator==(const Admission&) const = default;

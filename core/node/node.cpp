@@ -108,7 +108,6 @@ void Node::submit(std::vector<ProposalPtr> proposals) {
 
 void Node::control(ControlPtr control) {
   level_.before_requests();
-  if (Status s = ctx_.supervisor().check_verb(*control); !s.ok()) return control->fail(s);
   router_.control(std::move(control));
 }
 

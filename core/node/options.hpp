@@ -34,10 +34,9 @@ struct Options {
   // The highest feature level that this node supports.  Tests lower it to run an older version.
   uint32_t feature_level_max = wire::kVersionMax;
   bool hold_feature_level = false;  // see LevelRaiser
-  // The largest message that every member accepts, in general and at the lowest feature level. Must
-  // be equal on all nodes; only tests change them.
+  // The largest message that every member accepts. Must be equal on all nodes; only tests change
+  // it.
   uint64_t message_bytes_max = wire::kMessageBytesMax;
-  uint64_t message_bytes_max_lowest_level = wire::kMessageBytesMaxLowestLevel;
   uint64_t read_retry_ms = 350;  // retry interval for read index requests
   // The most time that is counted between two ticks. A longer gap means that the node was
   // suspended. Must be greater than the tick interval.
@@ -64,11 +63,8 @@ struct Options {
   uint64_t forwarded_requests_max = 8192;
   uint64_t forwarded_bytes_max = 256 << 20;
 
-  // The largest command or result that every member of a cluster of this level can receive.
-  uint64_t payload_bytes_max(uint32_t level) const {
-    return (level == wire::kVersionMin ? message_bytes_max_lowest_level : message_bytes_max) -
-           wire::kMessageHeadBytesMax;
-  }
+  // The largest command or result that every member can receive.
+  uint64_t payload_bytes_max() const { return message_bytes_max - wire::kMessageHeadBytesMax; }
 };
 
 }  // namespace kvstore::node

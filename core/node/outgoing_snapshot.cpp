@@ -23,11 +23,7 @@ Result<wire::SnapshotHeader> outgoing_header(const kv::AppliedMark& mark, uint32
   Result<raft::Configuration> configuration = raft::Configuration::decode(mark.meta);
   if (!configuration) return configuration.status();
   wire::SnapshotHeader header;
-  header.format = feature_level == wire::kVersionMin ? 1 : 2;
-  if (feature_level >= kv::kValueFilesLevel) {
-    header.format = 3;
-    header.feature_level = feature_level;
-  }
+  header.feature_level = feature_level;
   header.term = term.value;
   header.from = self.value;
   header.cluster = cluster;
@@ -37,7 +33,6 @@ Result<wire::SnapshotHeader> outgoing_header(const kv::AppliedMark& mark, uint32
 
 Result<std::vector<kv::ScanOptions>> snapshot_ranges(const wire::SnapshotHeader& header,
                                                      raft::NodeId peer) {
-  if (header.feature_level < kv::kKeyspacesLevel) return wire::all_tables();
   const Result<Membership> membership = Membership::decode(header.meta.configuration);
   if (!membership) return membership.status();
   if (membership->is_removed(peer)) return Status(Code::kClosed, "the node was removed");

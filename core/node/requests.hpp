@@ -11,6 +11,7 @@
 
 #include "base/assert.hpp"
 #include "base/status.hpp"
+#include "kv/commands/validate.hpp"
 #include "kv/types.hpp"
 #include "raft/types.hpp"
 
@@ -80,11 +81,18 @@ class Completion {
 
 // A command to be committed and applied.
 struct Proposal {
-  std::string command;                    // kv::encode_command, time not yet stamped
-  uint32_t level = kv::kFeatureLevelMin;  // kv::required_level of the command
+  std::string command;                      // kv::encode_command, time not yet stamped
+  uint32_t level = kv::kFeatureLevelFloor;  // see classify()
+  uint64_t copies = 0;                      // likewise
   uint64_t deadline_ms = 0;
   bool may_forward = true;  // false if already forwarded, or the client disabled forwarding
   Completion<ProposalOutcome> done;
+
+  // Notes what the leader must know of the command, so that no retry has to decode it.
+  void classify(const kv::Command& decoded) {
+    level = kv::required_level(decoded);
+    copies = kv::count_copies(decoded);
+  }
 
   void fail(Code code, std::string message, Committed committed) {
     ProposalOutcome outcome;

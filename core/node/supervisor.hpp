@@ -58,8 +58,6 @@ class Supervisor {
 
   // Returns a reason to refuse requests.  A leader that has one also steps down.
   virtual Status check_serving() const { return {}; }
-  // Returns a reason to refuse this verb of a client, before it is served or forwarded.
-  virtual Status check_verb(const Control& /*control*/) const { return {}; }
   // This node has no cluster, and has received data from this one.  Returns true if it has joined.
   virtual bool join(const wire::ClusterId& /*cluster*/) { return false; }
   // Returns false if this node can only join an existing group.

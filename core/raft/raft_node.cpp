@@ -121,10 +121,6 @@ uint64_t RaftNode::confirmed_round() const {
 LeaderLease RaftNode::lease() const {
   return impl_->lease();
 }
-void RaftNode::limit_appends(uint64_t bytes_max) {
-  KVS_ASSERT(bytes_max > 0);
-  impl_->append_bytes_max_ = bytes_max;
-}
 bool RaftNode::transferring() const {
   return static_cast<bool>(impl_->transfer_target_);
 }

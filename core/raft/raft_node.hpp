@@ -92,8 +92,6 @@ class RaftNode {
 
   // Processes one event and appends the resulting actions to `out`.
   void step(Event event, Output* out);
-  // Replaces Options::append_bytes_max.
-  void limit_appends(uint64_t bytes_max);
 
   NodeId id() const;
   Role role() const;

@@ -12,7 +12,7 @@ namespace kvstore::wire {
 // The feature levels that this build supports.  A level covers everything that members must agree
 // on: messages, commands, stored records, and what a command does when it is applied.  The state
 // holds the level of the cluster (kv::StateMachine::feature_level).
-inline constexpr uint32_t kVersionMin = kv::kFeatureLevelMin;
+inline constexpr uint32_t kVersionMin = kv::kFeatureLevelFloor;
 inline constexpr uint32_t kVersionMax = kv::kFeatureLevelMax;
 
 enum class FrameKind : uint8_t {
@@ -21,7 +21,7 @@ enum class FrameKind : uint8_t {
   kForwardResponse = 3,
   kControlRequest = 4,
   kControlResponse = 5,
-  kIdentifiedControlRequest = 6,  // from kv::kAuthLevel
+  kIdentifiedControlRequest = 6,
 };
 
 // CORRUPT for empty bytes, UNSUPPORTED for an unknown kind.

@@ -10,8 +10,6 @@ namespace kvstore::wire {
 // configuration allows fit (tests/unit/host/config_files_test.cpp).  A change requires a new
 // feature level.
 inline constexpr uint64_t kMessageBytesMax = 72 << 20;
-// The corresponding limit at the lowest feature level.
-inline constexpr uint64_t kMessageBytesMaxLowestLevel = 2 << 20;
 // Maximum size of a message excluding its entries, command or result.
 inline constexpr uint64_t kMessageHeadBytesMax = 512;
 

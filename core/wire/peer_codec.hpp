@@ -36,7 +36,7 @@ struct ControlRequest {
   uint64_t timeout_ms = 0;
   std::string verb;
   std::string json;
-  // At most one of these is set, and only from kv::kAuthLevel.
+  // At most one of these is set.
   kv::auth::Caller caller = {};  // sent unless it is anonymous
   bool from_node = false;        // the node asks for itself, not for a client
   bool operator==(const ControlRequest&) const = default;

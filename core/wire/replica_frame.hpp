@@ -12,7 +12,7 @@
 
 namespace kvstore::wire {
 
-// The first byte, in place of a FrameKind or the format of a header.  From kv::kKeyspacesLevel.
+// The first byte, in place of a FrameKind or the format of a header.
 inline constexpr uint8_t kReplicaFrameKind = 7;
 inline constexpr size_t kReplicaFrameHeadBytes = 1 + 2 * sizeof(uint64_t) + sizeof(uint32_t);
 

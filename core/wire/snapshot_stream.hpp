@@ -19,25 +19,18 @@ namespace kvstore::wire {
 
 // Sent as the stream's opaque header, which the transport limits to 4 KiB.  Ends with a checksum.
 //
-// The configuration of a large cluster exceeds that limit.  From feature level 4 (format 2), it is
+// The configuration of a large cluster exceeds that limit.  It is
 // therefore the first frame of the stream, and take_configuration() adds it to the decoded header.
 struct SnapshotHeader {
-  static constexpr size_t kBytesMax = 4096;
-
-  uint8_t format = 2;
   uint64_t term = 0;  // the sending leader's term
   uint64_t from = 0;
   std::array<uint8_t, 16> cluster{};
   raft::SnapshotMeta meta;
-  uint32_t feature_level = 0;  // of the state; only in format 3
-
-  // The configuration to pass to write_snapshot(); empty for format 1.
-  std::string stream_configuration() const;
+  uint32_t feature_level = 0;  // of the state
 };
-// UNSUPPORTED when format 1 needs more than kBytesMax.
-Result<std::string> encode_snapshot_header(const SnapshotHeader& header);
+std::string encode_snapshot_header(const SnapshotHeader& header);
 // CORRUPT for anything malformed, a sender of id 0 or a last entry of a term above the sender's;
-// UNSUPPORTED for a newer format.
+// UNSUPPORTED for another format.
 Result<SnapshotHeader> decode_snapshot_header(Bytes bytes);
 
 // Maximum size of a chunk, unless it consists of a single pair.
@@ -139,7 +132,7 @@ class SnapshotReader {
   std::string configuration_;
 };
 
-// Completes a header of format 2 after reader.finish().  CORRUPT when the stream has no
+// Completes a header after reader.finish().  CORRUPT when the stream has no
 // configuration, or a damaged one.
 Status take_configuration(const SnapshotReader& reader, SnapshotHeader* header);
 

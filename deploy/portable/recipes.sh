@@ -4,11 +4,11 @@
 
 # A library follows those that it needs.  A new version of one rebuilds all later ones.
 libraries=(zlib pcre2 snappy leveldb fmtlib jemalloc libisal libxcrypt prometheus-cpp protobuf thrift yaml-cpp
-  sqlite3 nghttp2 openssl poco)
+  sqlite3 nghttp2 openssl poco libzip)
 # Debian 12 has the same upstream version of these, for mirrors that lack the source of Debian 13.
 unchanged_libraries=(leveldb)
 # Binary packages, of which only the headers are used.
-header_packages=(libboost1.83-dev libcli11-dev libvalijson-dev libxxhash-dev nlohmann-json3-dev)
+header_packages=(libboost1.83-dev libcli11-dev libhowardhinnant-date-dev libprotozero-dev libvalijson-dev libxxhash-dev nlohmann-json3-dev)
 
 run_cmake() {
   cmake -B out -G Ninja --toolchain "$prefix/toolchain.cmake" --install-prefix "$prefix" -DCMAKE_INSTALL_LIBDIR=lib \
@@ -47,6 +47,10 @@ build_libxcrypt() {
   run_configure --disable-werror --disable-obsolete-api --disable-xcrypt-compat-files --enable-hashes=glibc,strong
   make install
   cat debian/copyright.in LICENSING >debian/copyright
+}
+
+build_libzip() {
+  with_cmake -DBUILD_{TOOLS,REGRESS,OSSFUZZ,EXAMPLES,DOC}=OFF -DENABLE_{BZIP2,GNUTLS,LZMA,MBEDTLS,OPENSSL,ZSTD}=OFF
 }
 
 build_nghttp2() {

@@ -39,7 +39,7 @@ set_target_properties(api_http_ui PROPERTIES
 add_library(api_http STATIC
   api_error.cpp context.cpp exchange.cpp message.cpp options.cpp params.cpp
   request_metrics.cpp router.cpp service.cpp session.cpp
-  text/etag.cpp text/flat_lists.cpp text/idempotency_key.cpp text/json_scanner.cpp text/json_text.cpp text/key_range.cpp
+  text/etag.cpp text/flat_lists.cpp text/idempotency_key.cpp text/json_reader.cpp text/json_text.cpp text/key_range.cpp
   text/fold_case.cpp text/percent.cpp text/put_body.cpp text/watch_text.cpp
   handlers/health.cpp handlers/json_body.cpp handlers/kv_common.cpp handlers/kv_list.cpp
   handlers/kv_browse.cpp handlers/kv_range.cpp handlers/kv_read.cpp handlers/kv_stream.cpp handlers/kv_write.cpp
@@ -51,7 +51,7 @@ add_library(api_http STATIC
   stats/history.cpp stats/sampler.cpp stats/scrape.cpp stats/series.cpp)
 target_include_directories(api_http PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(api_http PUBLIC kvstore_api kvstore::sdk nlohmann_json::nlohmann_json Poco::Net
-  Poco::Foundation PRIVATE api_http_ui)
+  Poco::Foundation PRIVATE api_http_ui Boost::headers)
 set_target_properties(api_http PROPERTIES
   CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
 target_compile_options(api_http PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-gnu-unique> -fno-semantic-interposition)

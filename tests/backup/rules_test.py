@@ -9,7 +9,6 @@ from typing import Any
 from agent import CALM, Agent, call, client, new_key, put
 from cluster.security.guarded import ROOT_PASSWORD, Guarded
 from harness import Cluster, Node, equal
-from releases.data_fixture import FixtureNode, unpacked
 from restoring import LIGHT, restore, running
 
 SETTINGS = CALM | LIGHT | {"auth.hash_cost": 1}
@@ -129,25 +128,3 @@ def test_auth_that_is_turned_on_after_the_base() -> None:
             equal(rules_of(node), rules_of(root))
             for token, status in ((call(node, "POST", "/auth/login", login)["token"], 200), (session, 401)):
                 equal(node.using(authorization="Bearer " + token).http("GET", "/api/v1/kv")[0], status)
-
-
-def test_raise_of_the_feature_level() -> None:
-    with unpacked("15614bc9/log-file-state-leveldb") as expected, Cluster(0, settings=SETTINGS) as cluster:
-        node = FixtureNode([*expected["server_args"], "--hold-feature-level"])
-        cluster.nodes.append(node)
-        with node.running(), Agent(cluster, cluster.dir / "to") as agent:
-            agent.wait_saved()
-            before = rules_of(node)
-            early = add_user(node, "early")
-            [first, *_] = agent.wait_saved(early)["changes"]
-            equal((agent.destination / first["path"]).read_bytes()[8], 1)
-            put(node, "k", "v")
-            client("--server", f"127.0.0.1:{node.http_port}", "feature-level", "raise")
-            agent.wait_log("stored a base", 2)
-            agent.wait_saved(put(node, "k", "v"))
-            agent.wait_saved(add_user(node, "late"))
-            agent.kill()
-            assert "--allow-revoked" in client("backup", "restore", "--from", agent.destination, "--revision", early,
-                                               "--data-dir", cluster.dir / "refused", code=5)
-            check_restore(agent, before, "--revision", early, "--allow-revoked", is_complete=False)
-            check_restore(agent, rules_of(node))

@@ -24,9 +24,9 @@ TEST_CASE("a-slow-name-server") {
   for (size_t i = 0; i < 3; ++i) CHECK(cluster.get(cluster[i], "k") == "v");
 
   // The other nodes try to resolve the name of the killed node.
+  const uint64_t before = faults[0]->seen().lookups;
   for (auto& f : faults) f->delay_lookups(std::chrono::hours(1));
   cluster[2].kill();
-  const uint64_t before = faults[0]->seen().lookups;
   cluster.wait_until("a look-up", [&] { return faults[0]->seen().lookups > before; });
   CHECK(cluster[0].stop() == 0);
   CHECK(cluster[1].stop() == 0);

@@ -61,10 +61,9 @@ def test_a_refusal_names_the_reason():
         data = file.read_bytes()
         tar, stored = tarfile.TarInfo("db").tobuf() + data, zipped(data, method=zipfile.ZIP_STORED)
         for content, reason in [
-                (bz2.compress(data), "with bzip2"), (lzma.compress(data), "with xz"),
-                (b"\x28\xb5\x2f\xfd", "with zstd"), (b"\x04\x22\x4d\x18", "with lz4"),
-                (tar, "with tar"), (gzip.compress(tar), "with tar"),
-                (zipped(data, method=zipfile.ZIP_BZIP2), "with bzip2"),
+                *((other, "gzip or zip: unpack other formats") for other in (bz2.compress(data), lzma.compress(data), tar)),
+                (gzip.compress(tar), "inner archive"), (stored.replace(b"PK\1\2\x14\3\x14\0\x08", b"PK\1\2\x14\3\x14\0\x09"), "password"),
+                (gzip.compress(data, 0).replace(b"authUsers", b"authUserz"), "incorrect data check"),
                 (zipped(data, data), "several snapshots"), (zipped(b"text"), "no snapshot"),
                 (gzip.compress(data)[:-1], "truncated"), (zipped(data)[:-30], "truncated"),
                 (stored.replace(b"authUsers", b"authUserz"), "compressed file is damaged")]:

@@ -176,7 +176,7 @@ void seed_handshake(Seeds* out) {
 void run_snapshot_header(Bytes input) {
   const auto header = wire::decode_snapshot_header(input);
   if (!header) return assert_says_why(header.status());
-  KVS_ASSERT(wire::encode_snapshot_header(*header).value() == input);
+  KVS_ASSERT(wire::encode_snapshot_header(*header) == input);
 }
 
 void seed_snapshot_header(Seeds* out) {
@@ -186,10 +186,8 @@ void seed_snapshot_header(Seeds* out) {
   header.cluster.fill(3);
   header.meta.last = {{8}, {1000}};
   header.meta.configuration = sample_configuration();
-  for (const uint8_t format : {uint8_t{1}, uint8_t{2}, uint8_t{3}}) {
-    header.format = format;
-    out->push_back(*wire::encode_snapshot_header(header));
-  }
+  header.feature_level = wire::kVersionMax;
+  out->push_back(wire::encode_snapshot_header(header));
 }
 
 struct Received {

@@ -119,8 +119,8 @@ def test_its_damage_leaves_the_rest_for_a_salvage():
     with Cluster() as cluster:
         node, written = with_writes(cluster)
         node.restart()
-        used = wait_for("the metric", lambda: node.metric('kvstore_storage_bytes{part="log"}'))
-        assert used > journal_bytes(node), used
+        # The files are measured only now and then, and the elections still append to the journal.
+        wait_for("the metric", lambda: (node.metric('kvstore_storage_bytes{part="log"}') or 0) > journal_bytes(node))
         node.stop()
         [segment] = node.data_dir.glob("journal/*/*.log")
         damaged = bytearray(segment.read_bytes())

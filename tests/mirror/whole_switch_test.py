@@ -4,6 +4,7 @@ Method: two encrypted sites of three nodes with users.  Clients write, watch and
 proxy kills switches at a random step.  KVS_SWITCHES="KEYSPACES PLAIN KILLED" sets the numbers.
 """
 import collections
+import functools
 import itertools
 import os
 import random
@@ -21,9 +22,13 @@ from workload import Workload, in_background
 KEYSPACES, PLAIN, KILLED = map(int, os.environ.get("KVS_SWITCHES", "3 2 6").split())
 
 
+@functools.cache
+def as_app(node):
+    return node.using(authorization=basic("app", "its"))
+
+
 def put(site, name, key):
-    user = random.choice(site.nodes).using(authorization=basic("app", "its"))
-    return request(user, "PUT", f"/keyspaces/{name}/kv/{key}", "")[0] < 300
+    return request(as_app(random.choice(site.nodes)), "PUT", f"/keyspaces/{name}/kv/{key}", "")[0] < 300
 
 
 class Writers:

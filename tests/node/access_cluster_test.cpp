@@ -118,7 +118,7 @@ TEST_CASE("the leader refuses each of its verbs to a caller without the permissi
 TEST_CASE("root raises a held level while auth is on") {
   SimCluster cluster(9);
   node::Options& options = cluster[cluster.add_node()].config.options;
-  options.feature_level_max = kv::kAuthLevel;
+  options.feature_level_max = wire::kVersionMin;
   options.hold_feature_level = true;
   REQUIRE(cluster.form(1));
   cluster.run_for(kSecond);
@@ -130,7 +130,7 @@ TEST_CASE("root raises a held level while auth is on") {
   cluster.caller = {kRootUser};
   const ControlCallPtr raise = cluster.control(0, "admin.raise-level", "{}");
   REQUIRE(cluster.wait(raise) == Code::kOk);
-  CHECK(json_of(raise)["previous"] == kv::kAuthLevel);
+  CHECK(json_of(raise)["previous"] == wire::kVersionMin);
   CHECK(cluster[0].machine().feature_level() == wire::kVersionMax);
 }
 
@@ -305,28 +305,10 @@ TEST_CASE("a node that joins gets the rules with its snapshot") {
   CHECK(s.cluster.states_agree());
 }
 
-TEST_CASE("a member of the previous version blocks auth, and cannot join afterwards") {
-  SimCluster cluster(11);
-  for (size_t i = 0; i < 3; ++i)
-    cluster[cluster.add_node()].config.options.feature_level_max = kv::kEtcdLevel;
-  REQUIRE(cluster.form(3));
-  for (const size_t i : {0u, 1u}) {
-    cluster.crash(i);
-    cluster[i].config.options.feature_level_max = kv::kAuthLevel;
-    cluster[i].start();
-  }
-  REQUIRE(cluster.run_until([&] { return cluster.converged(); }));
-  const WritePtr change = cluster.propose(0, sample_rules(Mode::kOn));
-  cluster.caller = {kAlice};
-  for (const WritePtr& refused : {change, cluster.put(0, "app/a", "1")}) {
-    CHECK(cluster.wait(refused) == Code::kUnsupported);
-    CHECK(refused->outcome->message ==
-          "this request needs feature level 6, and the cluster has level 5: upgrade n3");
-  }
-
+TEST_CASE("a node of the previous version cannot join a secured cluster") {
   Secured s(12);
   const size_t old = s.cluster.add_node();
-  s.cluster[old].config.options.feature_level_max = kv::kEtcdLevel;
+  s.cluster[old].config.options.feature_level_max = wire::kVersionMin;
   s.cluster[old].start();
   s.cluster.caller = {kOlga};
   const ControlCallPtr added = s.cluster.add_member(s.follower(), old);

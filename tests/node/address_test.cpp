@@ -47,14 +47,6 @@ TEST_CASE("a node that is added by address alone provides its name and keeps the
   CHECK(cluster.wait(cluster.control(via, "cluster.add", late.dump())) == Code::kNotFound);
 }
 
-TEST_CASE("a node cannot be added by address alone while a member is too old") {
-  SimCluster cluster(62);
-  cluster[cluster.add_node()].config.options.feature_level_max = kv::kEtcdLevel - 1;
-  REQUIRE(cluster.form(1));
-  CHECK(cluster.wait(cluster.control(0, "cluster.add", R"({"address":"h:1"})")) ==
-        Code::kUnsupported);
-}
-
 ControlCallPtr add(SimCluster& cluster, size_t via, const std::string& name,
                    const std::string& address) {
   return cluster.control(

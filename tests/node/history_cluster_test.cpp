@@ -187,12 +187,6 @@ TEST_CASE("admin.bump-revision works from any node, and waits for older members"
   call = cluster.control(follower, "admin.bump-revision", "{}");
   CHECK(cluster.wait(call) == Code::kInvalid);
   CHECK(json_of(call)["code"] == "invalid_argument");
-
-  SimCluster old(56);
-  while (old.size() < 3) old[old.add_node()].config.options.feature_level_max = wire::kVersionMin;
-  REQUIRE(old.form(3));
-  call = old.control(0, "admin.bump-revision", R"({"revision": 100})");
-  CHECK(old.wait(call) == Code::kUnsupported);
 }
 
 }  // namespace

@@ -10,12 +10,20 @@
 namespace kvstore::sim::level_cluster_test {
 namespace {
 
+bool all_have(SimCluster& cluster, uint32_t level) {
+  for (size_t i = 0; i < cluster.size(); ++i) {
+    if (cluster[i].running() && cluster[i].node().applied().feature_level != level) return false;
+  }
+  return true;
+}
+
 // A cluster whose nodes run the old version.
 void form_old(SimCluster& cluster, size_t count) {
   while (cluster.size() < count) {
     cluster[cluster.add_node()].config.options.feature_level_max = wire::kVersionMin;
   }
   REQUIRE(cluster.form(count));
+  REQUIRE(cluster.run_until([&] { return all_have(cluster, wire::kVersionMin); }));
 }
 
 void upgrade(SimCluster& cluster, size_t i) {
@@ -23,13 +31,6 @@ void upgrade(SimCluster& cluster, size_t i) {
   cluster[i].config.options.feature_level_max = wire::kVersionMax;
   cluster[i].start();
   REQUIRE(cluster.wait_for_leader());
-}
-
-bool all_have(SimCluster& cluster, uint32_t level) {
-  for (size_t i = 0; i < cluster.size(); ++i) {
-    if (cluster[i].running() && cluster[i].node().applied().feature_level != level) return false;
-  }
-  return true;
 }
 
 // A request that needs the newest level; it changes nothing.
@@ -53,22 +54,6 @@ uint64_t time_of(SimCluster& cluster, size_t i, const WritePtr& write) {
   };
   REQUIRE(kv::read_changes(*cluster[i].store().open_view().value(), {revision, 0}, options, take));
   return times.at(0);
-}
-
-TEST_CASE("changes have no time until the last member supports it") {
-  SimCluster cluster(7);
-  while (cluster.size() < 3)
-    cluster[cluster.add_node()].config.options.feature_level_max = kv::kOriginLevel - 1;
-  REQUIRE(cluster.form(3));
-  for (size_t i = 0; i < 3; ++i) {
-    for (size_t via = 0; via < 3; ++via)
-      CHECK(time_of(cluster, via, cluster.put(via, "a", "1")) == 0);
-    upgrade(cluster, i);
-    cluster.run_for(5 * kSecond);
-  }
-  CHECK(time_of(cluster, 0, cluster.put(1, "a", "2")) != 0);
-  cluster.run_for(kSecond);
-  CHECK(cluster.states_agree());
 }
 
 TEST_CASE("a leader with a wrong clock affects only the times of its own changes") {
@@ -214,7 +199,7 @@ TEST_CASE("the level rises after the last member was upgraded, and requests say 
     REQUIRE(refused->outcome.has_value());
     CHECK(toString(refused->outcome->code) == toString(Code::kUnsupported));
     CHECK(refused->outcome->message ==
-          "this request needs feature level 20, and the cluster has level 3: upgrade n3");
+          "this request needs feature level 20, and the cluster has level 19: upgrade n3");
   }
   upgrade(cluster, 2);
   CHECK(cluster.run_until([&] { return all_have(cluster, wire::kVersionMax); }));
@@ -225,18 +210,6 @@ TEST_CASE("the level rises after the last member was upgraded, and requests say 
   CHECK(json_of(status)["feature_level"] == wire::kVersionMax);
   CHECK(json_of(status)["members"][2]["feature_level_max"] == wire::kVersionMax);
   CHECK(cluster.states_agree());
-}
-
-TEST_CASE("large lease ids and long TTLs wait for older members") {
-  SimCluster cluster(6);
-  form_old(cluster, 3);
-  const std::string grant =
-      nlohmann::json{{"id", kv::kLeaseIdMax}, {"ttl_ms", kv::kLeaseTtlMsMax}}.dump();
-  CHECK(cluster.wait(cluster.control(0, "lease.grant", grant)) == Code::kUnsupported);
-  for (size_t i : {0, 1, 2}) upgrade(cluster, i);
-  REQUIRE(cluster.run_until([&] { return all_have(cluster, wire::kVersionMax); }));
-  CHECK(cluster[0].store_revision() == 1);
-  CHECK(cluster.wait(cluster.control(0, "lease.grant", grant)) == Code::kOk);
 }
 
 TEST_CASE("an absent member holds the level back, as it may return with an older version") {
@@ -278,7 +251,7 @@ void restart_as(SimCluster& cluster, size_t i, uint32_t level_max, bool holds) {
   cluster.run_for(5 * kSecond);
 }
 
-// Three upgraded members with data, of which only n1 holds the lowest level.
+// Three upgraded members with data, of which only n1 holds the previous level.
 void form_held(SimCluster& cluster) {
   form_old(cluster, 3);
   REQUIRE(cluster.wait(cluster.put(0, "a", "1")) == Code::kOk);
@@ -312,7 +285,7 @@ TEST_CASE("one member holds the level whichever member leads, so that all can go
     const WritePtr refused = ask_for_newest(cluster, i);
     CHECK(refused->outcome->code == Code::kUnsupported);
     CHECK(refused->outcome->message ==
-          "this request needs feature level 20, and the cluster has level 3, which is held by n1: "
+          "this request needs feature level 20, and the cluster has level 19, which is held by n1: "
           "run 'kvstore-client feature-level raise'");
   }
   for (size_t i : {0, 1, 2}) restart_as(cluster, i, wire::kVersionMin, false);
@@ -348,16 +321,12 @@ TEST_CASE("a leader holds the level while it replays its log into an empty state
   CHECK(all_have(cluster, wire::kVersionMin));
 }
 
-TEST_CASE("the hold does not apply to a new cluster or to a store that was never written") {
-  SimCluster fresh(12), unused(13);
+TEST_CASE("the hold does not apply to a new cluster") {
+  SimCluster fresh(12);
   fresh[fresh.add_node()].config.options.hold_feature_level = true;
   REQUIRE(fresh.form(1));
   CHECK(time_of(fresh, 0, fresh.put(0, "a", "1")) != 0);
   CHECK(fresh[0].machine().feature_level() == wire::kVersionMax);
-
-  form_old(unused, 3);
-  for (size_t i : {0, 1, 2}) restart_as(unused, i, wire::kVersionMax, true);
-  check_everywhere(unused, "none", "(absent)");
 }
 
 TEST_CASE("admin.raise-level raises a held level through any member, and can be repeated") {
@@ -376,16 +345,16 @@ TEST_CASE("admin.raise-level raises a held level through any member, and can be 
 TEST_CASE("admin.raise-level names the members that are absent or too old") {
   SimCluster cluster(15);
   form_held(cluster);
-  restart_as(cluster, 1, kv::kAuthLevel, false);
+  restart_as(cluster, 1, wire::kVersionMin, false);
   make_leader(cluster, 1);
   cluster.crash(2);
   cluster.run_for(5 * kSecond);
   const ControlCallPtr refused = call_verb(cluster, 0, "admin.raise-level");
   CHECK(refused->outcome->code == Code::kConflict);
   CHECK(refused->outcome->message ==
-        "cannot raise the feature level to 20: 'n2' supports at most 6: upgrade it; 'n3' is not "
+        "cannot raise the feature level to 20: 'n2' supports at most 19: upgrade it; 'n3' is not "
         "connected: start or remove it");
-  CHECK(json_of(call_verb(cluster, 0, "cluster.status"))["feature_level_max"] == kv::kAuthLevel);
+  CHECK(json_of(call_verb(cluster, 0, "cluster.status"))["feature_level_max"] == wire::kVersionMin);
   CHECK(all_have(cluster, wire::kVersionMin));
 }
 

@@ -162,5 +162,20 @@ TEST_CASE_FIXTURE(MemberFixture, "LevelRaiser: proposes once when every member i
   CHECK(raiser.required() == wire::kVersionMax);
 }
 
+TEST_CASE_FIXTURE(MemberFixture,
+                  "an old state is raised once before other commands, without asking") {
+  lead();
+  report([](AppliedReport& applied) { applied.feature_level = kv::kFeatureLevelMin; });
+  SUBCASE("by the raiser") {
+    LevelRaiser(ctx, level, proposer, view).maybe_raise();
+    CHECK(uncommitted() == 1);
+  }
+  SUBCASE("by the proposer") {}
+  for (int i = 0; i < 2; ++i) proposer.propose(proposal(kv::Checkpoint{}));
+  REQUIRE(uncommitted() == 3);
+  CHECK(kv::raised_level(ctx.output().log_writes.front().entries.front().data.view()) ==
+        kv::kFeatureLevelFloor);
+}
+
 }  // namespace
 }  // namespace kvstore::node::members_test

@@ -8,16 +8,13 @@
 namespace kvstore::sim::message_limits_test {
 namespace {
 
-constexpr uint64_t kOldMax = 1'600;
 constexpr uint64_t kMax = 4'000;
 
-void add_nodes(SimCluster& cluster, uint32_t feature_level_max) {
+void add_nodes(SimCluster& cluster) {
   for (size_t i = 0; i < 3; ++i) {
     node::Options& options = cluster[cluster.add_node()].config.options;
-    options.feature_level_max = feature_level_max;
-    options.message_bytes_max_lowest_level = kOldMax;
     options.message_bytes_max = kMax;
-    options.raft.append_bytes_max = 1'000 << (3 * i);
+    options.raft.append_bytes_max = 800 << i;
   }
   REQUIRE(cluster.form(3));
 }
@@ -27,52 +24,25 @@ Code put(SimCluster& cluster, size_t via, size_t bytes) {
 }
 
 TEST_CASE("nodes that send appends of different sizes replicate to each other") {
-  for (const uint32_t level : {wire::kVersionMin, wire::kVersionMax}) {
-    SimCluster cluster(level);
-    add_nodes(cluster, level);
-    for (size_t leads = 0; leads < 3; ++leads) {
-      // A lagging node catches up through the largest appends that the next leader sends.
-      const size_t behind = (leads + 1) % 3;
-      const ControlCallPtr moved = cluster.control(
-          leads, "cluster.transfer", R"({"node_id":")" + cluster[leads].name() + R"("})");
-      CHECK(toString(cluster.wait(moved)) == toString(Code::kOk));
-      cluster.crash(behind);
-      for (int i = 0; i < 40; ++i) CHECK(toString(put(cluster, leads, 300)) == toString(Code::kOk));
-      cluster[behind].start();
-      CHECK(cluster.run_until([&] { return cluster.converged(); }));
-    }
-    CHECK(cluster.network.counts().too_large == 0);
-  }
-}
-
-TEST_CASE(
-    "a command that older members cannot receive is refused, and accepted after the upgrade") {
   SimCluster cluster(3);
-  add_nodes(cluster, wire::kVersionMin);
-  for (size_t i : {0, 1}) {
-    cluster.crash(i);
-    cluster[i].config.options.feature_level_max = wire::kVersionMax;
-    cluster[i].start();
-    REQUIRE(cluster.wait_for_leader());
+  add_nodes(cluster);
+  for (size_t leads = 0; leads < 3; ++leads) {
+    // A lagging node catches up through the largest appends that the next leader sends.
+    const size_t behind = (leads + 1) % 3;
+    const ControlCallPtr moved = cluster.control(
+        leads, "cluster.transfer", R"({"node_id":")" + cluster[leads].name() + R"("})");
+    CHECK(toString(cluster.wait(moved)) == toString(Code::kOk));
+    cluster.crash(behind);
+    for (int i = 0; i < 40; ++i) CHECK(toString(put(cluster, leads, 300)) == toString(Code::kOk));
+    cluster[behind].start();
+    CHECK(cluster.run_until([&] { return cluster.converged(); }));
   }
-  cluster.run_for(kSecond);  // until the leader has heard from all members
-  for (size_t via : {0, 1}) {
-    const WritePtr large = cluster.put(via, "large", std::string(kOldMax, 'v'));
-    CHECK(toString(cluster.wait(large)) == toString(Code::kUnsupported));
-    CHECK(large->outcome->message.find("upgrade n3") != std::string::npos);
-    CHECK(toString(put(cluster, via, 100)) == toString(Code::kOk));
-  }
-  cluster.crash(2);
-  cluster[2].config.options.feature_level_max = wire::kVersionMax;
-  cluster[2].start();
-  CHECK(cluster.run_until([&] { return put(cluster, 1, kOldMax) == Code::kOk; }));
-  CHECK(cluster.run_until([&] { return cluster.converged(); }));
   CHECK(cluster.network.counts().too_large == 0);
 }
 
 TEST_CASE("a command that no message can carry is invalid, and later ones continue") {
   SimCluster cluster(4);
-  add_nodes(cluster, wire::kVersionMax);
+  add_nodes(cluster);
   for (size_t via : {0, 1, 2}) {
     const WritePtr large = cluster.put(via, "large", std::string(kMax, 'v'));
     CHECK(toString(cluster.wait(large)) == toString(Code::kInvalid));
@@ -82,10 +52,10 @@ TEST_CASE("a command that no message can carry is invalid, and later ones contin
 }
 
 TEST_CASE("a follower delivers a large result, and says so when it cannot") {
-  for (const uint32_t level : {wire::kVersionMin, wire::kVersionMax}) {
-    SimCluster cluster(10 + level);
-    add_nodes(cluster, level);
-    for (size_t via : {0, 1, 2}) CHECK(toString(put(cluster, via, 600)) == toString(Code::kOk));
+  for (const size_t bytes : {kMax / 8, kMax / 2}) {
+    SimCluster cluster(10 + bytes);
+    add_nodes(cluster);
+    for (size_t via : {0, 1, 2}) CHECK(toString(put(cluster, via, bytes)) == toString(Code::kOk));
     kv::Txn txn;
     kv::Op read;
     read.kind = kv::Op::Kind::kGet;
@@ -96,7 +66,7 @@ TEST_CASE("a follower delivers a large result, and says so when it cannot") {
     const size_t leader = *cluster.leader();
     for (size_t via : {0, 1, 2}) {
       const WritePtr call = cluster.propose(via, txn);
-      const bool fits = via == leader || level > wire::kVersionMin;
+      const bool fits = via == leader || 3 * bytes < kMax;
       CHECK(toString(cluster.wait(call)) == toString(fits ? Code::kOk : Code::kIndeterminate));
       if (fits)
         CHECK(call->outcome->result.ops[0].items.size() >= 3);

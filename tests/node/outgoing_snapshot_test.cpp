@@ -12,11 +12,10 @@ namespace {
 
 constexpr raft::NodeId kSelf{11};
 
-Result<wire::SnapshotHeader> header_in(raft::Term term, kv::AppliedMark mark,
-                                       uint32_t feature_level = wire::kVersionMax) {
+Result<wire::SnapshotHeader> header_in(raft::Term term, kv::AppliedMark mark) {
   wire::ClusterId cluster{};
   cluster.fill(3);
-  return outgoing_header(mark, feature_level, term, kSelf, cluster);
+  return outgoing_header(mark, wire::kVersionMax, term, kSelf, cluster);
 }
 
 kv::AppliedMark mark() {
@@ -28,7 +27,7 @@ TEST_CASE("the header carries the sender's term and the state's last entry") {
     Result<wire::SnapshotHeader> sent = header_in(term, mark());
     REQUIRE(sent.ok());
     Result<wire::SnapshotHeader> received =
-        wire::decode_snapshot_header(*wire::encode_snapshot_header(*sent));
+        wire::decode_snapshot_header(wire::encode_snapshot_header(*sent));
     REQUIRE(received.ok());
     CHECK(received->term == term.value);
     CHECK(received->from == kSelf.value);
@@ -38,11 +37,7 @@ TEST_CASE("the header carries the sender's term and the state's last entry") {
   }
 }
 
-TEST_CASE("earlier releases get a header that they know") {
-  CHECK(header_in({5}, mark(), kv::kValueFilesLevel - 1)->format == 2);
-}
-
-TEST_CASE("the largest configuration fits, except in clusters of the lowest feature level") {
+TEST_CASE("the largest configuration fits") {
   Membership membership = Membership::decode(Membership::bootstrap({kSelf, "n1", "h1:1"})).value();
   raft::Configuration configuration;
   configuration.set({.id = kSelf, .voter = true});
@@ -58,19 +53,15 @@ TEST_CASE("the largest configuration fits, except in clusters of the lowest feat
   configuration.context = membership.encode_context();
   const kv::AppliedMark large{5, 40, configuration.encode()};
 
-  Result<std::string> old = wire::encode_snapshot_header(*header_in({5}, large, wire::kVersionMin));
-  CHECK(old.status().code() == Code::kUnsupported);
-  CHECK(old.status().message().find("install a newer version on all members") != std::string::npos);
-
   const wire::SnapshotHeader sent = *header_in({5}, large);
   wire::SnapshotHeader received =
-      wire::decode_snapshot_header(*wire::encode_snapshot_header(sent)).value();
+      wire::decode_snapshot_header(wire::encode_snapshot_header(sent)).value();
   CHECK(received.meta.configuration.members.empty());
   test::MemoryStore store;
   wire::SnapshotReader reader([](auto) { return Status(); });
   const Status written = wire::write_snapshot(
       **store.open_view(), [&](Bytes piece) { return reader.feed(piece); },
-      sent.stream_configuration());
+      sent.meta.configuration.encode());
   CHECK(written.to_string() == Status().to_string());
   CHECK(reader.finish().ok());
   CHECK(wire::take_configuration(reader, &received).ok());

@@ -84,6 +84,7 @@ struct PartFixture {
     ctx.step(raft::Campaign{});
     commit();
     REQUIRE(ctx.raft().leader_ready());
+    report([](AppliedReport& applied) { applied.feature_level = kv::kFeatureLevelFloor; });
   }
 
   // Makes n1 a follower of n2.

@@ -66,6 +66,7 @@ def check_recovery_keeps_newer_writes(spoil):
             node.start()
         for node in damaged:
             wait_for("its fate", lambda node=node: "this node is repaired" in node.log() or "was removed" in node.log())
+        for node in damaged:  # only now, because the second may need the vote of the first
             node.stop()
             node.data_dir = next(node.data_dir.glob("old-data-*"), node.data_dir)
             run_server(node, "--salvage", cluster.dir / f"{node.name}.snapshot", code=0)

@@ -28,9 +28,6 @@ from data_fixture import (
     unread_fields,
 )
 from harness import TIMEOUT, equal, spawn, wait_for
-from harness.api import refusal
-from harness.keyspaces import create
-from harness.programs import client
 
 KILLS = 50
 NODES = {"kvstore-server": FixtureNode, "kvstore-etcd": EtcdFixtureNode}
@@ -198,7 +195,7 @@ def test_a_refused_start_changes_no_file():
             refuses(node, "it was lost")
 
 
-def test_a_held_level_rises_only_on_request():
+def test_a_held_level_rises_only_to_that_of_the_previous_release():
     def recorded_level():
         return json.loads(Path("data/node.json").read_text()).get("feature_level")
     with unpacked("790e437/log-leveldb-state-leveldb") as expected:
@@ -209,25 +206,11 @@ def test_a_held_level_rises_only_on_request():
             check_writes(node, expected)
         with node.running():
             node.wait_ready()
-            run(*client, "put", "key", "value")
-            status, error = node.http("PUT", "/api/v1/namespaces/a", {"keys_max": 1})
-            assert status == 501 and b"feature-level raise" in error, (status, error)
-            equal((node.status()["feature_level"], recorded_level()), (3, None))
-            highest = node.status()["feature_level_max"]
-            equal(run(*client, "feature-level", "raise"), f"OK feature level {highest} (was 3)\n")
             equal(node.http("PUT", "/api/v1/namespaces/a", {"keys_max": 1})[0], 200)
+            equal((node.status()["feature_level"], recorded_level()), (19, 19))
+            highest = node.status()["feature_level_max"]
+            equal(run(*client, "feature-level", "raise"), f"OK feature level {highest} (was 19)\n")
             wait_for("the level in node.json", lambda: recorded_level() == highest)
-
-
-def test_the_client_guards_a_deletion_at_an_old_level():
-    with unpacked("ca00b476/keyspaces") as expected:
-        node = FixtureNode([*expected["server_args"], "--hold-feature-level"])
-        with node.running():
-            node.wait_ready()
-            create(node, "empty")
-            equal(refusal(node, "DELETE", "/keyspaces/empty?if_empty=true"), (501, "unsupported"))
-            assert "pass --force" in client(node, "keyspace", "delete", "events", code=5)
-            client(node, "keyspace", "delete", "empty")
 
 
 def test_a_killed_restore_continues_with_initial_members():

@@ -1,12 +1,12 @@
-"""Goal: storage-leveldb begins its value files only when no rollback is possible, and then everywhere.
+"""Goal: storage-leveldb begins its value files in old states, and in received ones.
 
-Method: real servers, on a fixture with a held feature level and in a cluster that grows.
+Method: real servers, on a fixture and in a cluster that grows.
 """
 import base64
 import json
 from pathlib import Path
 
-from data_fixture import CLIENT, FixtureNode, check_contents, run, unpacked
+from data_fixture import FixtureNode, check_contents, unpacked
 from harness import Cluster, equal, wait_for
 
 
@@ -28,18 +28,14 @@ def get(node, key, revision=0):
     return base64.b64decode(json.loads(body)["value"])
 
 
-def test_they_begin_when_a_held_level_rises():
+def test_they_begin_in_an_old_state():
     with unpacked("13035e6c/log-file-state-leveldb") as expected:
-        node = FixtureNode([*expected["server_args"], "--hold-feature-level"])
+        node = FixtureNode(expected["server_args"])
         values = [letter * 5000 for letter in (b"a", b"b", b"c")]
-        with node.running():
-            check_contents(node, expected)
-            revisions = [put(node, "large", values[0])]
         equal(storage_of(Path("data")), (1, False))
         with node.running():
-            node.wait_ready()
-            run(CLIENT, "--server", f"127.0.0.1:{node.http_port}", "feature-level", "raise")
-            revisions += [put(node, "large", value) for value in values[1:]]
+            check_contents(node, expected)
+            revisions = [put(node, "large", value) for value in values]
         equal(storage_of(Path("data")), (2, True))
         with node.running():
             node.wait_ready()

@@ -206,7 +206,7 @@ void Clients::propose(const CallPtr& call, const kv::Command& command, Done done
   SimNode& node = (*cluster_)[call->node];
   auto proposal = std::make_unique<node::Proposal>();
   proposal->command = kv::encode_command(command);
-  proposal->level = kv::required_level(command);
+  proposal->classify(command);
   proposal->deadline_ms = node.clock_ms() + cluster_->world.between(200, kTimeoutMaxMs);
   proposal->done = once(call, proposal->deadline_ms, std::move(done));
   node.submit(std::move(proposal));
@@ -269,7 +269,7 @@ void Clients::take_write(const CallPtr& call, node::ProposalOutcome& outcome) {
   }
   if (!ok) {
     if (outcome.code == Code::kNoSpace) ++refused_for_space_;
-    if (outcome.code == Code::kUnsupported) ++refused_for_size_;
+    if (outcome.code == Code::kInvalid) ++refused_for_size_;
     return attempt_failed(call, outcome.committed == node::Committed::kUnknown);
   }
   if (outcome.result.replayed) {

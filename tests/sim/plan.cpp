@@ -62,9 +62,8 @@ void draw_message_limits(World& world, SimCluster* cluster, Plan* plan) {
   plan->value_bytes_max = 1'200;
   for (size_t i = 0; i < cluster->size(); ++i) {
     node::Options& options = (*cluster)[i].config.options;
-    options.message_bytes_max_lowest_level = 1'600;
-    options.message_bytes_max = 4'000;
-    options.raft.append_bytes_max = world.between(200, 5'000);
+    options.message_bytes_max = 1'600;
+    options.raft.append_bytes_max = world.between(200, options.payload_bytes_max());
   }
 }
 

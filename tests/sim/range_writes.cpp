@@ -98,7 +98,7 @@ void RangeWrites::send(size_t node) {
   if (++sent_ % 5 == 0)
     txn = with_etcd_features(std::move(txn), sent_ % 2 == 0 ? kv::kOpKeepValue : kv::kOpKeepLease);
   proposal->command = kv::encode_command(txn);
-  proposal->level = kv::required_level(txn);
+  proposal->classify(txn);
   proposal->deadline_ms = (*cluster_)[node].clock_ms() + kBurstTimeoutMs;
   ++open_;
   proposal->done = node::Completion<node::ProposalOutcome>([this](node::ProposalOutcome&& outcome) {

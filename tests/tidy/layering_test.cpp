@@ -71,6 +71,7 @@ const Rule kRules[] = {
     {"host/tls/", "", {"base", "seal", "plugin", "host"}, {"kvstore/abi/", "kvstore/sdk/"}, {}},
     {"host/", "", kLayers, {"kvstore/abi/", kText}, {}},
     {"plugins/net/event_loop.cpp", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {}},  // on Asio
+    {"plugins/api-http/text/json_reader.cpp", "", {}, {kText}, {}},                // on Boost.JSON
     {"plugins/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {"boost/"}},
     {"examples/log-minimal/", "", {}, {"kvstore/abi/"}, {}},
     {"examples/", "", {}, {"kvstore/abi/", "kvstore/sdk/"}, {}},
@@ -88,6 +89,7 @@ const Rule kRules[] = {
      {"base"},
      {"kvstore/client/", "kvstore/sdk/host_addresses.hpp", kText},
      kNotForTools},
+    {"tools/bench/response_reader.cpp", "", {}, {}, {}},  // on Boost.Beast
     {"tools/", "", {}, {"kvstore/client/", "kvstore/sdk/host_addresses.hpp", kText}, kNotForTools},
     // It judges certificates by the same rules as the server.
     {"client/lib/tls.cpp", "", {"base"}, {"kvstore/client/", kText}, {"boost/"}},

@@ -106,17 +106,15 @@ struct ChangeWriter::State {
   seal::Sha256 hash;
   Status status;  // the first error
   uint64_t first = 0, changes = 0;
-  bool with_rules = false;
 };
 
 ChangeWriter::ChangeWriter(ScratchFile file, const std::string& cluster, uint64_t first,
-                           seal::KeyPtr key, bool with_rules)
+                           seal::KeyPtr key)
     : state_(std::make_unique<State>(std::move(file))) {
   state_->first = first;
-  state_->with_rules = with_rules;
   if (key) state_->encrypter.emplace(std::move(key));
   std::string start(kMagic), header;
-  Encoder(&start).u32(with_rules ? kRulesFormat : kFormat);
+  Encoder(&start).u32(kRulesFormat);
   state_->status = state_->store(start);
   Encoder encoder(&header);
   encoder.u8(kHeader);
@@ -143,7 +141,6 @@ Status ChangeWriter::add(const Change& change) {
 }
 
 Status ChangeWriter::add_rules(const RuleChanges& rules) {
-  KVS_ASSERT(with_rules());
   std::string fields;
   Encoder encoder(&fields);
   encoder.u8(kRules);
@@ -165,10 +162,6 @@ Result<ChangeFile> ChangeWriter::finish(uint64_t last, uint64_t time_ms) {
   if (status.ok() && state.encrypter) status = state.file.append(state.encrypter->finish());
   if (!status.ok()) return status;
   return ChangeFile{state.first, last, time_ms, state.file.bytes()};
-}
-
-bool ChangeWriter::with_rules() const {
-  return state_->with_rules;
 }
 
 const ScratchFile& ChangeWriter::file() const {

@@ -32,21 +32,19 @@ struct Change : kv::KeyChange {
 using ChangeSink = FunctionRef<Status(const Change& change)>;
 
 // Compresses and encrypts a change file into a scratch file.
-// Lifecycle: add() each change in order, then finish().  After an error, discard the writer.
+// Lifecycle: add() each change in order, then add_rules() and finish().  After an error, discard
+// the writer.
 class ChangeWriter {
  public:
-  // `key` may be null.  Without `with_rules`, earlier releases can read the file.
-  ChangeWriter(ScratchFile file, const std::string& cluster, uint64_t first, seal::KeyPtr key,
-               bool with_rules = false);
+  // `key` may be null.
+  ChangeWriter(ScratchFile file, const std::string& cluster, uint64_t first, seal::KeyPtr key);
   ~ChangeWriter();
 
   Status add(const Change& change);
-  // Requires with_rules().  Call it at most once.
   Status add_rules(const RuleChanges& rules);
   // `last` and `time_ms` are those of ChangeFile.
   Result<ChangeFile> finish(uint64_t last, uint64_t time_ms);
 
-  bool with_rules() const;
   const ScratchFile& file() const;
 
  private:

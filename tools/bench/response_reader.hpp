@@ -1,4 +1,4 @@
-// A minimal HTTP/1.1 response parser that discards the body.
+// Reads an HTTP/1.1 response, and discards its body.
 #pragma once
 
 #include <cstdint>
@@ -12,10 +12,10 @@ class ResponseReader {
   enum class State : uint8_t {
     kMore,
     kDone,
-    kMalformed,  // not HTTP/1.1, no Content-Length, a header above 64 KiB, or trailing bytes
+    kMalformed,  // not HTTP, no Content-Length, a header above 64 KiB, or trailing bytes
   };
 
-  void reset();
+  void reset() { *this = {}; }
   // Consumes the next bytes from the connection.
   State feed(std::string_view bytes);
 
@@ -25,12 +25,9 @@ class ResponseReader {
   uint64_t body_bytes() const { return body_bytes_; }
 
  private:
-  bool parse_head(std::string_view head);
-  bool parse_field(std::string_view line);
-
   std::string head_;  // while it is incomplete
-  bool in_body_ = false, has_length_ = false, closes_ = false;
-  int status_ = 0;
+  bool closes_ = false;
+  int status_ = 0;  // 0 until the head is complete
   uint64_t body_bytes_ = 0, left_ = 0;
 };
 

@@ -1,11 +1,12 @@
 find_package(ZLIB REQUIRED)
+pkg_check_modules(ZIP REQUIRED IMPORTED_TARGET GLOBAL libzip)
 find_library(KVS_CRYPT_LIBRARY crypt REQUIRED)
 
 kvs_library(kvstore_client_etcd
   SOURCES archive.cpp auth.cpp bolt.cpp converter.cpp file.cpp scratch_state.cpp snapshot_writer.cpp sorter.cpp sqlite.cpp state.cpp
     wal.cpp
   LINK kvstore_client_common kvstore_etcd_export kvstore_seal kvstore_wire)
-target_link_libraries(kvstore_client_etcd PRIVATE SQLite3::SQLite3 ZLIB::ZLIB ${KVS_CRYPT_LIBRARY})
+target_link_libraries(kvstore_client_etcd PRIVATE SQLite3::SQLite3 PkgConfig::ZIP ZLIB::ZLIB ${KVS_CRYPT_LIBRARY})
 kvs_optimise_lightly(kvstore_client_etcd)
 
 # Separate, so that the reader of files contains no generated code.

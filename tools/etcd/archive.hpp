@@ -2,31 +2,25 @@
 // Errors: CORRUPT, UNSUPPORTED, and those of the file system and the sink.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <vector>
 
 #include "common/scratch_file.hpp"
-#include "etcd/bolt.hpp"
 
 namespace kvstore::etcd {
 
 // This many bytes reveal the format of a file.
 inline constexpr size_t kHeadBytes = 512;
 
-// Returns "gzip", "zip", "zstd", "tar" and so on, or "" for a file of another kind.
-Bytes archive_format(Bytes head);
-
-struct ArchivedFile {
-  enum class Method { kStored, kDeflate, kGzip };
-  Method method = Method::kGzip;
-  Extent data;
-  uint32_t crc32 = 0;  // gzip has its own in the data
-  std::string name = {};
+struct NamedFile {
+  std::string name;
+  // Delivers the content.  In an archive, it then verifies the checksum.
+  std::function<Status(tools::ByteSink)> read;
 };
 
-// `fd` is a regular file of this size.
-Result<std::vector<ArchivedFile>> list_zip(int fd, uint64_t bytes);
-// Delivers the content, and then verifies its checksum.
-Status extract(int fd, const ArchivedFile& file, tools::ByteSink sink);
+bool is_archive(Bytes head);
+// `fd` is a regular file with this head, and may be closed afterwards.
+Result<std::vector<NamedFile>> open_archive(int fd, Bytes head);
 
 }  // namespace kvstore::etcd

@@ -8,6 +8,7 @@
 
 #include <fmt/format.h>
 
+#include "base/codec.hpp"
 #include "etcd/message.hpp"
 #include "kv/auth/password_hash.hpp"
 #include "kv/auth/rules.hpp"

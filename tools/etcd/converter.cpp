@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "base/codec.hpp"
 #include "etcd/auth.hpp"
 #include "etcd/message.hpp"
 #include "kv/records/history.hpp"

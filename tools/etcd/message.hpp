@@ -6,7 +6,9 @@
 #include <optional>
 #include <vector>
 
-#include "base/codec.hpp"
+#include <protozero/pbf_reader.hpp>
+
+#include "base/bytes.hpp"
 
 namespace kvstore::etcd {
 
@@ -21,23 +23,24 @@ struct Message {
 };
 
 // Returns nullopt if the input is malformed, or has a field that none of etcd's records has.
-inline std::optional<Message> parse_message(Bytes input, uint64_t repeated_field = 0) {
-  constexpr uint64_t kVarint = 0, kLengthDelimited = 2;
+inline std::optional<Message> parse_message(Bytes input, uint64_t repeated_field = 0) try {
   Message message;
-  for (Decoder d(input); !d.done();) {
-    const uint64_t tag = d.varint(), field = tag >> 3, type = tag & 7;
-    if (!d.ok() || field == 0 || field > Message::kFieldMax) return std::nullopt;
-    if (type == kVarint) {
-      message.numbers[field] = d.varint();
-    } else if (type != kLengthDelimited || message.repeated.size() == Message::kRepeatedMax) {
+  for (protozero::pbf_reader in(input.data(), input.size()); in.next();) {
+    const uint32_t field = in.tag();  // reading the value clears it
+    if (field > Message::kFieldMax || message.repeated.size() == Message::kRepeatedMax)
       return std::nullopt;
-    } else if (field == repeated_field) {
-      message.repeated.push_back(d.bytes());
-    } else {
-      message.strings[field] = d.bytes();
+    if (in.has_wire_type(protozero::pbf_wire_type::varint)) {
+      message.numbers[field] = in.get_uint64();
+      continue;
     }
+    if (!in.has_wire_type(protozero::pbf_wire_type::length_delimited)) return std::nullopt;
+    const protozero::data_view value = in.get_view();
+    (field == repeated_field ? message.repeated.emplace_back() : message.strings[field]) =
+        Bytes(value.data(), value.size());
   }
   return message;
+} catch (const protozero::exception&) {
+  return std::nullopt;
 }
 
 }  // namespace kvstore::etcd

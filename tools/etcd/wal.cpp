@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <fmt/format.h>
 
+#include "base/codec.hpp"
 #include "base/crc32c.hpp"
 #include "etcd/message.hpp"
 
@@ -74,7 +75,7 @@ class WalTail {
  public:
   explicit WalTail(uint64_t applied_index) : applied_index_(applied_index) {}
 
-  Status read(const WalFile& segment) {
+  Status read(const NamedFile& segment) {
     const Status damaged = corrupt(fmt::format(
         "{} of etcd's write-ahead log is damaged or incomplete: {}", segment.name, kWalRemedy));
     std::string pending;
@@ -163,13 +164,13 @@ Result<bool> is_outdated(const Bolt& bolt, const WalTail& tail) {
 
 }  // namespace
 
-std::optional<std::vector<WalFile>> find_wal(const std::string& database) {
+std::optional<std::vector<NamedFile>> find_wal(const std::string& database) {
   namespace fs = std::filesystem;
   std::error_code error;
   fs::path path = fs::absolute(database, error).lexically_normal();
   if (!path.string().ends_with("/snap/db")) path = fs::canonical(database, error);
   if (!path.string().ends_with("/snap/db")) return std::nullopt;
-  std::vector<WalFile> files;
+  std::vector<NamedFile> files;
   for (fs::directory_iterator it(path.parent_path().parent_path() / "wal", error), end;
        !error && it != end; it.increment(error)) {
     const auto read = [name = it->path().string()](tools::ByteSink sink) {
@@ -182,26 +183,24 @@ std::optional<std::vector<WalFile>> find_wal(const std::string& database) {
   return files;
 }
 
-std::optional<std::vector<WalFile>> find_wal(int fd, std::span<const ArchivedFile> files,
-                                             const ArchivedFile& database) {
+std::optional<std::vector<NamedFile>> find_wal(std::span<const NamedFile> files,
+                                               const std::string& database) {
   constexpr Bytes kDatabase = "snap/db";
-  if (!database.name.ends_with(kDatabase)) return std::nullopt;
-  const std::string folder = database.name.substr(0, database.name.rfind(kDatabase)) + "wal/";
-  const auto own = std::make_shared<sdk::Fd>(::fcntl(fd, F_DUPFD_CLOEXEC, 0));
-  std::vector<WalFile> found;
-  for (const ArchivedFile& file : files) {
-    if (!file.name.starts_with(folder)) continue;
-    const auto read = [own, file](tools::ByteSink sink) { return extract(own->get(), file, sink); };
-    found.push_back({file.name.substr(folder.size()), read});
+  if (!database.ends_with(kDatabase)) return std::nullopt;
+  const std::string folder = database.substr(0, database.rfind(kDatabase)) + "wal/";
+  std::vector<NamedFile> found;
+  for (const NamedFile& file : files) {
+    if (file.name.starts_with(folder))
+      found.push_back({file.name.substr(folder.size()), file.read});
   }
   return found.empty() ? std::nullopt : std::optional(std::move(found));
 }
 
-Status check_wal(const File& database, std::vector<WalFile> files) {
+Status check_wal(const File& database, std::vector<NamedFile> files) {
   // etcd keeps a spare segment while its log is open.
   const bool was_killed =
-      std::ranges::any_of(files, [](const WalFile& file) { return file.name.ends_with(".tmp"); });
-  std::erase_if(files, [](const WalFile& file) { return !file.name.ends_with(".wal"); });
+      std::ranges::any_of(files, [](const NamedFile& file) { return file.name.ends_with(".tmp"); });
+  std::erase_if(files, [](const NamedFile& file) { return !file.name.ends_with(".wal"); });
   if (files.empty()) {
     return invalid(fmt::format(
         "cannot read etcd's write-ahead log in member/wal, which may have newer writes: link its "
@@ -211,8 +210,8 @@ Status check_wal(const File& database, std::vector<WalFile> files) {
   const Result<uint64_t> applied_index = database.applied_index();
   if (!applied_index) return applied_index.status();
   WalTail tail(*applied_index);
-  std::ranges::sort(files, {}, &WalFile::name);
-  for (const WalFile& segment : files) {
+  std::ranges::sort(files, {}, &NamedFile::name);
+  for (const NamedFile& segment : files) {
     if (Status s = tail.read(segment); !s.ok()) return s;
   }
   const Result<bool> lacks_writes =

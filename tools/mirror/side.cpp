@@ -50,11 +50,11 @@ client::Result<Side> Side::open(SideOptions options, const client::CancelToken& 
     if (side.connect(cancel) || side.status_.auth_on) return *failed;
   }
   if (side.options_.is_etcd) return side;
-  if (side.status_.feature_level < kv::kMirrorLevel) {
+  if (side.status_.feature_level < kv::kFeatureLevelFloor) {
     // Not a refusal, because a new cluster reaches its level only after a moment.
     return Error{client::ErrorKind::kNoLeader, "unsupported",
                  fmt::format("{} has feature level {}, and a mirror needs {}: finish its upgrade",
-                             side.address(), side.status_.feature_level, kv::kMirrorLevel)};
+                             side.address(), side.status_.feature_level, kv::kFeatureLevelFloor)};
   }
   side.options_.client.cluster = side.status_.cluster_id;
   return side;

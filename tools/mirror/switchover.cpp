@@ -372,9 +372,6 @@ Failure switch_over(Sites& sites, std::chrono::milliseconds patience, const Log&
   Switch planned(sites, patience, log);
   Failure failed = planned.run();
   if (!failed) planned.warn_of_rules();
-  if (!failed && to.status().feature_level < kv::kLineageLevel)
-    log("Warning: older servers do not report a full quota. Check that the new primary takes "
-        "puts.");
   if (failed && failed->kind == client::ErrorKind::kUnauthenticated && !to.status().auth_on)
     failed->message += "; the copied users have turned auth on, so run this command again";
   if (failed && failed->code == "differs")

@@ -15,7 +15,7 @@ from ._types import Document, key_bytes
 GROUP_SIZE_MAX = 32
 SHARED_BYTES_MAX = 16 << 10  # of a key and its value
 RELIEF = 0.05  # a signal handler may hold up the first caller of a group
-SUSPENSION = 60  # after a refusal, such as that of an older server
+SUSPENSION = 60  # after a refusal, such as that of a proxy
 
 
 class _Group:

@@ -8,7 +8,7 @@ import { keyBytes, mayHaveHappened, toBase64, valueBytes, type WireResult } from
 
 const GROUP_SIZE_MAX = 32;
 const SHARED_BYTES_MAX = 16 << 10; // of a key and its value
-const SUSPENSION_MS = 60_000; // after a refusal, such as that of an older server
+const SUSPENSION_MS = 60_000; // after a refusal, such as that of a proxy
 
 /** Sends the puts and deletes that begin together in one request. */
 export class SharedWrites {

@@ -13,8 +13,6 @@ class AppliedCatalog {
  public:
   explicit AppliedCatalog(const Context& ctx) : ctx_(ctx) {}
 
-  // False only in a test that runs an older version.
-  bool is_supported() const { return ctx_.options().feature_level_max >= kv::kKeyspacesLevel; }
   const CatalogPtr& get() const { return catalog_; }  // never null
   const Catalog& operator*() const { return *catalog_; }
   const Catalog* operator->() const { return catalog_.get(); }

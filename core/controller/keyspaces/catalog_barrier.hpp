@@ -15,7 +15,6 @@ class CatalogBarrier {
 
   // Returns BUSY until then.  The leader calls it in each round.
   Status check() {
-    if (!catalog_.is_supported()) return Status();
     if (catalog_.is_changing()) {
       last_.reset();
     } else if (!last_) {

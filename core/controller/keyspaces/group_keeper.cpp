@@ -52,10 +52,9 @@ void GroupKeeper::tick(uint64_t now_ms) {
 
 void GroupKeeper::maybe_set_quota() {
   // In `default`, the command has no limits and only starts the count.
-  const bool counts = keyspace_.group != 0 || has_quota(ctx_.options(), ctx_.applied());
+  const bool counts = keyspace_.group != 0 || ctx_.options().quota_bytes != 0;
   if (!counts || is_setting_quota_ || !ctx_.leads() ||
-      ctx_.applied().quota_version >= keyspace_.quota.version ||
-      ctx_.applied().feature_level < kv::kKeyspacesLevel)
+      ctx_.applied().quota_version >= keyspace_.quota.version)
     return;
   is_setting_quota_ = true;
   proposer_.propose(keyspace_.quota, ctx_.now_ms() + kReplicaChangeTimeoutMs,

@@ -23,7 +23,7 @@ Status default_not_hosted(const Membership& membership) {
 }
 
 void HostFeeder::tick(uint64_t now_ms, FunctionRef<void(ControlPtr)> submit) {
-  if (!catalog_.is_supported() || !ctx_.raft().leader_ready()) return;
+  if (!ctx_.raft().leader_ready()) return;
   std::erase_if(hosts_, [this](const auto& host) {
     return !host.second.is_sending && ctx_.membership().find(host.first) == nullptr;
   });

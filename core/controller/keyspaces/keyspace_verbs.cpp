@@ -188,9 +188,7 @@ void KeyspaceVerbs::remove(ControlPtr control) {
   Arguments arguments(control->json);
   const std::string name = arguments.required_text("name");
   const bool if_empty = arguments.boolean("if_empty").value_or(false);
-  Status status = arguments.finish();
-  if (status.ok() && if_empty) status = LevelCheck(ctx_, peers_).check_level(kv::kIsolationLevel);
-  if (!status.ok()) return control->fail(status);
+  if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
   const uint64_t patient_until_ms = std::midpoint(ctx_.now_ms(), control->deadline_ms);
   try_deletion(std::move(control), {name, if_empty, patient_until_ms});
 }
@@ -266,9 +264,7 @@ void KeyspaceVerbs::recover(ControlPtr control) {
   const bool is_dry_run = arguments.boolean("dry_run").value_or(false);
   if (request.name == kDefaultKeyspace)
     arguments.fail("'default' has a leader, and needs no recovery");
-  Status status = arguments.finish();
-  if (status.ok()) status = LevelCheck(ctx_, peers_).check_level(kv::kRecoveryLevel);
-  if (!status.ok()) return control->fail(status);
+  if (Status s = arguments.finish(); !s.ok()) return control->fail(s);
   const auto start = [=, this](ControlPtr call, const Survey& found) {
     start_recovery(std::move(call), request, is_dry_run, found);
   };
@@ -464,9 +460,7 @@ void KeyspaceVerbs::survey(ControlPtr control,
 void KeyspaceVerbs::plan_moves(ControlPtr control, const Status& arguments, const Edit& plan) {
   if (!arguments.ok()) return control->fail(arguments);
   survey(std::move(control), [this, plan](ControlPtr call, const Survey& found) {
-    Placement::Findings findings = found.findings(*catalog_, ctx_.membership());
-    // An older leader would not build a replica again whose move was cancelled too late.
-    if (ctx_.applied().feature_level < kv::kRecoveryLevel) findings.may_stay.clear();
+    const Placement::Findings findings = found.findings(*catalog_, ctx_.membership());
     const auto edit = [=](Placement* placement) {
       placement->set_findings(findings);
       return plan(placement);

@@ -15,7 +15,6 @@ void TopologyPublisher::on_writable(raft::NodeId peer) {
 }
 
 void TopologyPublisher::publish_if_changed() {
-  if (!catalog_.is_supported()) return;
   const uint32_t level = ctx_.identity().version_min;
   const kv::auth::RulesPtr& rules = ctx_.applied().rules;
   if (!is_stale_ && catalog_version_ == catalog_->version && level_ == level && rules_ == rules)

@@ -52,20 +52,23 @@ void MemberChanges::add(ControlPtr control) {
   if (args.has("node_id")) wanted.name = args.required_text("node_id");
   wanted.address = args.required_text("address");
   wanted.learner = args.boolean("learner").value_or(false);
-  wanted.host_only = catalog_.is_supported() && args.boolean("host_only").value_or(false);
+  wanted.host_only = args.boolean("host_only").value_or(false);
   call.must_exist = args.boolean("existing").value_or(false);
   const uint64_t timeout_ms = args.number("timeout_ms").value_or(10'000);
   const uint64_t stable_ms = args.number("stable_ms").value_or(0);
   const bool counts_new = args.boolean("count_new").value_or(false);
   if (Status s = args.first_error(); !s.ok()) return control->fail(s);
   if (Status s = check_stable(stable_ms, nullptr, counts_new); !s.ok()) return control->fail(s);
-  if (Status s = check_host_only(wanted); !s.ok()) return control->fail(s);
+  if (wanted.host_only && (wanted.learner || wanted.name.empty())) {
+    return control->fail(
+        invalid_argument("a host-only node needs 'node_id', and cannot be a learner"));
+  }
   if (!wanted.host_only && ctx_.is_alone() && !ctx_.integrity().damage.empty()) {
     return control->fail(
         Status(Code::kConflict, "the only member is damaged, so it cannot give a new one a copy: " +
                                     ctx_.integrity().damage));
   }
-  if (Status s = assign_id(&wanted); !s.ok()) return control->fail(s);
+  assign_id(&wanted);
   // Finish shortly before the caller's deadline, so that the response can report the progress.
   const uint64_t now_ms = ctx_.now_ms();
   const uint64_t left_ms = control->deadline_ms > now_ms ? control->deadline_ms - now_ms : 0;
@@ -90,16 +93,6 @@ void MemberChanges::add(ControlPtr control) {
   probe_moves();
 }
 
-Status MemberChanges::check_forwardable(const Control& control) const {
-  if (control.verb != "cluster.add" || ctx_.leads() || !catalog_.is_supported() ||
-      ctx_.applied().feature_level >= kv::kKeyspacesLevel ||
-      !Arguments(control.json).boolean("host_only").value_or(false))
-    return Status();
-  return {Code::kUnsupported,
-          fmt::format("a host-only node needs feature level {}: upgrade all members first",
-                      kv::kKeyspacesLevel)};
-}
-
 // Checks that a majority of the voters, without `leaving`, have been connected for `stable_ms`.
 Status MemberChanges::check_stable(uint64_t stable_ms, const MemberInfo* leaving,
                                    bool counts_new) const {
@@ -121,23 +114,15 @@ Status MemberChanges::check_stable(uint64_t stable_ms, const MemberInfo* leaving
           Reason::kQuorumLoss};
 }
 
-Status MemberChanges::check_host_only(const Admission& admission) const {
-  if (!admission.host_only) return Status();
-  if (admission.learner || admission.name.empty())
-    return invalid_argument("a host-only node needs 'node_id', and cannot be a learner");
-  return LevelCheck(ctx_, peers_).check_level(kv::kKeyspacesLevel);
-}
-
 // Gives a node without a name an id, which also serves as its name until it joins.
-Status MemberChanges::assign_id(Admission* admission) const {
+void MemberChanges::assign_id(Admission* admission) const {
   if (const Admission* earlier = ctx_.membership().find_admission(admission->name))
     admission->id = earlier->id;
-  if (!admission->name.empty()) return Status();
+  if (!admission->name.empty()) return;
   // The log index makes the id differ from that of an earlier node at the same address.
   admission->id = provisional_id(
       fmt::format("{}/{}", ctx_.raft().log().last().index.value, admission->address));
   admission->name = fmt::format("{:016x}", admission->id.value);
-  return LevelCheck(ctx_, peers_).check_level(kv::kJoinByAddressLevel);
 }
 
 void MemberChanges::tick(uint64_t now_ms) {

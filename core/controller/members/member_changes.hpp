@@ -42,9 +42,6 @@ class MemberChanges {
   void fail_edit(ControlPtr control, const Status& status);
   void fail_all(Code code, const std::string& message);
 
-  // An older leader would ignore `host_only`, and add a voter.
-  Status check_forwardable(const Control& control) const;
-
  private:
   // A cluster.add request, with its deadline for the node to reach its role.
   struct AddCall {
@@ -55,8 +52,7 @@ class MemberChanges {
   };
 
   Status check_stable(uint64_t stable_ms, const MemberInfo* leaving, bool counts_new = false) const;
-  Status check_host_only(const Admission& admission) const;
-  Status assign_id(Admission* admission) const;
+  void assign_id(Admission* admission) const;
   void admit(AddCall call);
   void check_moves(uint64_t now_ms);
   void probe_moves();

@@ -33,7 +33,6 @@ void ReplicaLink::prepare(Start* start) const {
   options.whole_log_bytes_max = 16 << 20;  // only a snapshot stops at the receiver's disk reserve
   options.hold_feature_level = false;
   options.message_bytes_max -= wire::kReplicaFrameHeadBytes;
-  options.message_bytes_max_lowest_level -= wire::kReplicaFrameHeadBytes;
   const Identity& process = topology_->self;
   start->identity = {keyspace_.cluster,     self_,          process.name, process.raft_address,
                      process.api_addresses, process.plugins};
@@ -49,7 +48,7 @@ void ReplicaLink::attach(Node* node) {
 
 // After a restart, `default` may not have applied the raise again yet.
 uint32_t ReplicaLink::level() const {
-  return std::max(topology_->self.version_min, kv::kKeyspacesLevel);
+  return std::max(topology_->self.version_min, kv::kFeatureLevelFloor);
 }
 
 void ReplicaLink::on_topology(TopologyPtr topology) {

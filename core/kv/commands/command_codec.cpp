@@ -392,10 +392,9 @@ bool is_rules_kind(uint8_t kind) {
   return kind == kRulesChange || kind == kDirectoryChange;
 }
 
-bool takes_unix_time(uint8_t kind, uint32_t level) {
-  if (is_txn_kind(kind) || kind == kLeaseEnd) return level >= kOriginLevel;
-  return (is_rules_kind(kind) || kind == kNamespaceChange || kind == kMirror) &&
-         level >= kMirrorLevel;
+bool takes_unix_time(uint8_t kind) {
+  return is_txn_kind(kind) || kind == kLeaseEnd || is_rules_kind(kind) ||
+         kind == kNamespaceChange || kind == kMirror;
 }
 
 // Returns the kind of an encoded command, or 0 if it is malformed.  Moves *d to the payload.
@@ -457,17 +456,13 @@ void stamp_time(std::string* encoded, uint64_t leader_time_ms) {
   std::memcpy(encoded->data() + kTimeOffset, &leader_time_ms, sizeof leader_time_ms);
 }
 
-void stamp_unix_time(std::string* encoded, uint64_t unix_time_ms, uint32_t level) {
+void stamp_unix_time(std::string* encoded, uint64_t unix_time_ms) {
   Decoder d(*encoded);
-  if (!takes_unix_time(peek_kind(&d), level)) return;
+  if (!takes_unix_time(peek_kind(&d))) return;
   if (encoded->front() == kTimedCommandFormat)
     encoded->resize(encoded->size() - sizeof unix_time_ms);
   encoded->front() = static_cast<char>(unix_time_ms != 0 ? kTimedCommandFormat : kCommandFormat);
   if (unix_time_ms != 0) Encoder(encoded).u64(unix_time_ms);
-}
-
-bool has_caller(Bytes encoded) {
-  return encoded.size() > kKindOffset && encoded[kKindOffset] == kWithCaller;
 }
 
 bool is_mirror_command(Bytes encoded) {
@@ -588,7 +583,7 @@ Result<DecodedCommand> decode_command(Bytes bytes) {
     return Status(Code::kUnsupported, fmt::format("command: {} is unknown", reader.unknown()));
   if (format == kTimedCommandFormat) {
     out.unix_time_ms = d.u64();
-    if (out.unix_time_ms == 0 || !takes_unix_time(kind, kFeatureLevelMax)) d.fail();
+    if (out.unix_time_ms == 0 || !takes_unix_time(kind)) d.fail();
   }
   if (!d.ok()) return Status(Code::kCorrupt, "command: malformed or truncated");
   if (!d.done()) return Status(Code::kCorrupt, "command: trailing bytes");

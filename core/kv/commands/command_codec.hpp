@@ -16,10 +16,9 @@ std::string encode_command(const Command& command, const auth::Caller& caller = 
 std::string encode_txn(const Txn& txn);
 // Sets the leader's log time in an encoded command, before it is proposed.
 void stamp_time(std::string* encoded, uint64_t leader_time_ms);
-// Sets the leader's Unix time in an encoded command that records it at this feature level, and
+// Sets the leader's Unix time in an encoded command that records it, and
 // ignores other commands.  This adds 8 bytes.  A time of 0 removes an earlier one.
-void stamp_unix_time(std::string* encoded, uint64_t unix_time_ms,
-                     uint32_t level = kFeatureLevelMax);
+void stamp_unix_time(std::string* encoded, uint64_t unix_time_ms);
 
 struct DecodedCommand {
   uint64_t leader_time_ms = 0;
@@ -32,7 +31,6 @@ struct DecodedCommand {
 Result<DecodedCommand> decode_command(Bytes bytes);
 
 // These inspect an encoded command, which is cheaper than decoding it.
-bool has_caller(Bytes encoded);
 bool is_checkpoint(Bytes encoded);
 bool is_mirror_command(Bytes encoded);
 bool is_rules_change(Bytes encoded);

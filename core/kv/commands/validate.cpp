@@ -5,7 +5,6 @@
 
 #include <fmt/format.h>
 
-#include "kv/apply/requests.hpp"
 #include "kv/auth/records.hpp"
 #include "kv/commands/txn_tree.hpp"
 #include "kv/mirror/steps.hpp"
@@ -105,16 +104,6 @@ Status check_nested_size(const Txn& txn) {
                   entries, kTxnNestedEntriesMax));
 }
 
-uint32_t level_of(const Compare& c) {
-  return c.absent_as_zero || longest_bound(c.range) > kKeyBytesMax ? kEtcdLevel : kFeatureLevelMin;
-}
-
-uint32_t level_of(const Op& op) {
-  const bool is_newer = (op.flags & (kOpTotal | kOpKeepValue | kOpKeepLease)) != 0 ||
-                        longest_bound(op.range) > kKeyBytesMax || op.lease > kChosenLeaseIdMax;
-  return std::max(traits_of(op.kind).level, is_newer ? kEtcdLevel : kFeatureLevelMin);
-}
-
 Status check_request(const RequestId& request) {
   if (request.id.empty() || request.id.size() > kRequestIdBytesMax)
     return invalid(fmt::format("the request id has {} bytes, but must have 1..{}",
@@ -162,40 +151,30 @@ uint32_t required_level(const Command& command) {
   // Only the leader raises the level, after it has asked all members.  From anyone else the command
   // is valid only when it changes nothing.
   if (const auto* raise = std::get_if<RaiseLevel>(&command)) return raise->level;
-  if (std::holds_alternative<BumpRevision>(command)) return kBumpRevisionLevel;
   if (const auto* mirror = std::get_if<MirrorCommand>(&command))
     return level_of_mirror_step(mirror->step);
-  if (std::holds_alternative<CatalogChange>(command)) return kKeyspacesLevel;
-  if (const auto* quota = std::get_if<StoreQuota>(&command))
-    return quota->stays_empty ? kIsolationLevel : kKeyspacesLevel;
-  if (std::holds_alternative<NamespaceChange>(command)) return kAuthLevel;
   if (const auto* change = std::get_if<auth::Change>(&command)) {
     const auto is_new = [](const auth::Record& r) {
       return auth::is_of_identity_level(r.first, r.second);
     };
-    return std::ranges::any_of(change->puts, is_new) ? kIdentityLevel : kAuthLevel;
+    if (std::ranges::any_of(change->puts, is_new)) return kIdentityLevel;
   }
   if (std::holds_alternative<auth::DirectoryChange>(command)) return kIdentityLevel;
-  if (const auto* compact = std::get_if<Compact>(&command))
-    return compact->watchable ? kEtcdLevel : kFeatureLevelMin;
-  if (std::holds_alternative<AlarmChange>(command)) return kAlarmsLevel;
-  if (std::holds_alternative<LeaseCheckpoint>(command)) return kLeaseCheckpointLevel;
   if (const auto* checkpoint = std::get_if<Checkpoint>(&command)) {
     if (checkpoint->mend_token != 0) return kMendLevel;
-    return checkpoint->part_bytes != 0 ? kRepairLevel : kFeatureLevelMin;
   }
-  if (const auto* grant = std::get_if<LeaseGrant>(&command)) {
-    if (grant->shared) return kSharedLeasesLevel;
-    return grant->id > kChosenLeaseIdMax || grant->ttl_ms > kTtlMsMax ? kEtcdLevel
-                                                                      : kFeatureLevelMin;
-  }
-  const auto* txn = std::get_if<Txn>(&command);
-  if (txn == nullptr) return kFeatureLevelMin;
-  const bool has_revision = txn->request && txn->request->revision != 0;
-  uint32_t level = has_revision ? kRequestRevisionLevel : kFeatureLevelMin;
-  for (const Compare& c : txn->compares) level = std::max(level, level_of(c));
-  for_each_op(*txn, [&level](const Op& op) { level = std::max(level, level_of(op)); });
+  uint32_t level = kFeatureLevelFloor;
+  if (const auto* txn = std::get_if<Txn>(&command))
+    for_each_op(*txn,
+                [&level](const Op& op) { level = std::max(level, traits_of(op.kind).level); });
   return level;
+}
+
+uint64_t count_copies(const Command& command) {
+  uint64_t copies = 0;
+  if (const auto* txn = std::get_if<Txn>(&command))
+    for_each_op(*txn, [&copies](const Op& op) { copies += (op.flags & kOpKeepValue) != 0; });
+  return copies;
 }
 
 Status validate_txn(const Txn& txn) {

@@ -22,9 +22,10 @@ namespace kvstore::kv {
 // The state machine makes the same check, so calling this first only saves a trip through the log.
 Status validate_txn(const Txn& txn);
 
-// Returns the minimum cluster feature level at which the command may be proposed.  A command with a
-// caller also needs kAuthLevel; see has_caller().
+// Returns the minimum cluster feature level at which the command may be proposed.
 uint32_t required_level(const Command& command);
+// Returns the number of puts that keep their value, and thus write more than the command holds.
+uint64_t count_copies(const Command& command);
 
 // INVALID, naming the limit, unless ttl_ms is in kTtlMsMin..ttl_ms_max.
 Status validate_ttl(uint64_t ttl_ms, uint64_t ttl_ms_max);

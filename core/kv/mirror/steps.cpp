@@ -56,8 +56,7 @@ Result<MirrorStep> decode_mirror_step(Bytes bytes, StepInputs* inputs) {
 }
 
 uint32_t level_of_mirror_step(Bytes encoded) {
-  if (encoded.starts_with(kStepFormat3)) return kWholeStandbyLevel;
-  return encoded.starts_with(kStepFormat2) ? kLineageLevel : kMirrorLevel;
+  return encoded.starts_with(kStepFormat3) ? kWholeStandbyLevel : kFeatureLevelFloor;
 }
 
 }  // namespace kvstore::kv

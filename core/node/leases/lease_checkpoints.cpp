@@ -29,10 +29,6 @@ void LeaseCheckpoints::on_applied(const kv::LeaseChanges& changes) {
   }
 }
 
-bool LeaseCheckpoints::is_enabled() const {
-  return interval_ms_ != 0 && ctx_.applied().feature_level >= kv::kLeaseCheckpointLevel;
-}
-
 void LeaseCheckpoints::resume() {
   if (std::exchange(resumed_in_, ctx_.raft().term()) == ctx_.raft().term()) return;
   resumed_time_ms_ = std::max<uint64_t>(applied_time_ms_, 1);

@@ -36,7 +36,7 @@ class LeaseCheckpoints {
  private:
   using ById = std::map<uint64_t, kv::LeaseChange>;
 
-  bool is_enabled() const;
+  bool is_enabled() const { return interval_ms_ != 0; }
   kv::LeaseCheckpoint checkpoint_of(std::vector<kv::LeaseRef> leases) const;
 
   Context& ctx_;

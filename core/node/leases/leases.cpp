@@ -139,8 +139,7 @@ void Leases::grant(ControlPtr control) {
   Arguments args(control->json);
   const uint64_t wanted = args.number("id").value_or(0);
   const uint64_t ttl_ms = args.number("ttl_ms").value_or(0);
-  const bool shared = args.boolean("shared").value_or(false) && control->caller.user != 0 &&
-                      ctx_.applied().feature_level >= kv::kSharedLeasesLevel;
+  const bool shared = args.boolean("shared").value_or(false) && control->caller.user != 0;
   Status valid = args.first_error();
   if (valid.ok()) valid = kv::validate_ttl(ttl_ms, kv::kLeaseTtlMsMax);
   if (valid.ok() && wanted > kv::kLeaseIdMax)

@@ -115,9 +115,8 @@ void HistoryCompactor::compact(ControlPtr control) {
                        .dump());
     }
   };
-  const bool watchable = ctx_.applied().feature_level >= kv::kEtcdLevel;
-  proposer_.propose_for(std::move(control),
-                        kv::Compact{revision, kv::kCompactChangesMax, watchable}, std::move(done));
+  proposer_.propose_for(std::move(control), kv::Compact{revision, kv::kCompactChangesMax, true},
+                        std::move(done));
 }
 
 void HistoryCompactor::bump_revision(ControlPtr control) {

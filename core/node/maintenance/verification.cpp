@@ -112,9 +112,7 @@ void Verification::tick(uint64_t now_ms) {
     for (ControlPtr& ask : forwarder_.take_settled(is_in_vain)) ask->finish(Code::kUnreachable, "");
     return;
   }
-  if (!ctx_.raft().leader_ready() || ctx_.draining() ||
-      ctx_.applied().feature_level < kv::kRepairLevel || would_risk_quorum())
-    return;
+  if (!ctx_.raft().leader_ready() || ctx_.draining() || would_risk_quorum()) return;
   if (!pass_) begin_pass();
   if (!pass_->part) return end_pass();
   pass_->outstanding = 1;

@@ -20,8 +20,9 @@ constexpr uint64_t kRaiseDeadlineMs = 60'000;
 void LevelRaiser::maybe_raise() {
   if (!ctx_.leads() || ctx_.draining() || proposed_ != 0) return;
   if (ctx_.applied().feature_level >= ctx_.options().feature_level_max) return;
-  const uint32_t level = supported_by_all();
-  if (level <= ctx_.applied().feature_level || is_held()) return;
+  const bool is_held = !check_.holders().empty() && !cluster_is_new();
+  const uint32_t level = std::max(is_held ? 0 : supported_by_all(), kv::kFeatureLevelFloor);
+  if (level <= ctx_.applied().feature_level) return;
   KVS_LOG(kInfo, "node", "every member supports feature level {}: raising it from {}", level,
           ctx_.applied().feature_level);
   proposed_ = level;
@@ -70,14 +71,6 @@ Status LevelRaiser::check_members(uint32_t level) const {
   if (problems.empty()) return Status();
   return {Code::kConflict, fmt::format("cannot raise the feature level to {}: {}", level,
                                        fmt::join(problems, "; "))};
-}
-
-// The hold does not apply to a store that was never written: its reads wait for the raise, which
-// creates revision 1. After a restart, revision 0 proves this only once the whole log is applied.
-bool LevelRaiser::is_held() const {
-  const bool is_empty =
-      ctx_.applied().revision == 0 && ctx_.applied().index == ctx_.raft().log().last().index;
-  return !check_.holders().empty() && !is_empty && !cluster_is_new();
 }
 
 void LevelRaiser::on_applied() {

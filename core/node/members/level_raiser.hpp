@@ -1,5 +1,5 @@
 // Raises the cluster's feature level once every member supports a higher one. If any member holds
-// the level, only the verb admin.raise-level raises it.
+// the level, only the verb admin.raise-level raises it above kv::kFeatureLevelFloor.
 #pragma once
 
 #include <algorithm>
@@ -32,7 +32,6 @@ class LevelRaiser {
 
  private:
   bool cluster_is_new() const;
-  bool is_held() const;
   Status check_members(uint32_t level) const;
   uint32_t supported_by_all() const;
 

@@ -34,13 +34,11 @@ struct Effect {
   uint64_t history_bytes = 0;
   bool divisible = false;  // a range delete that the client can split
   bool expires = false;    // the leader ends leases
-  uint64_t copies = 0;     // puts that keep their value
 };
 
 void add_effect(const std::vector<kv::Op>& ops, Effect* effect) {
   for (const kv::Op& op : ops) {
     if (kv::traits_of(op.kind).stores_value) effect->grows = true;
-    if ((op.flags & kv::kOpKeepValue) != 0) ++effect->copies;
     for (const kv::Txn& nested : op.nested) {
       add_effect(nested.then_ops, effect);
       add_effect(nested.else_ops, effect);
@@ -129,8 +127,7 @@ std::string DiskReserve::shortage() const {
 bool DiskReserve::update() {
   const uint64_t reserve = ctx_.options().disk_reserve_bytes;
   const bool low = available() < (space_.low ? sufficient_bytes(reserve) : reserve);
-  const bool is_bystander =
-      low && is_bystander_ && ctx_.applied().feature_level >= kv::kIsolationLevel;
+  const bool is_bystander = low && is_bystander_;
   const raft::DiskSpace before = std::exchange(space_, {low, is_bystander});
   if (low != before.low || is_bystander != before.is_bystander) ctx_.step(raft::DiskSpace(space_));
   if (low == before.low) return false;
@@ -284,16 +281,13 @@ void DiskReserve::throttle_copies(std::vector<ProposalPtr>* proposals,
   last_copy_ = std::min(last_copy_, index);  // it may have been rejected or truncated
   if (ctx_.raft().applied_index() >= last_copy_) copies_ = 0;
   std::erase_if(*proposals, [&](ProposalPtr& proposal) {
-    // Decide by the level, so that waiting proposals are not decoded at every retry.
-    const bool may_copy = proposal->level >= kv::kEtcdLevel && kv::is_txn(proposal->command);
-    if (may_copy && copies_ >= kUnappliedCopiesMax) {
+    if (proposal->copies != 0 && copies_ >= kUnappliedCopiesMax) {
       deferred->push_back(std::move(proposal));
       return true;
     }
     ++index.value;
-    const uint64_t copies = may_copy ? effect_of(proposal->command).copies : 0;
-    copies_ += copies;
-    if (copies != 0) last_copy_ = index;
+    copies_ += proposal->copies;
+    if (proposal->copies != 0) last_copy_ = index;
     return false;
   });
 }

@@ -10,12 +10,9 @@ namespace {
 // Delay before a request is retried after a rejected send.
 constexpr uint64_t kResubmitPauseMs = 50;
 
-std::string control_frame(const Context& ctx, const Control& control, uint64_t number,
-                          uint64_t timeout_ms) {
-  // A user exists only once all members support the level.
-  const bool from_node = control.from_node && ctx.applied().feature_level >= kv::kAuthLevel;
+std::string control_frame(const Control& control, uint64_t number, uint64_t timeout_ms) {
   return wire::encode(wire::ControlRequest{number, timeout_ms, control.verb, control.json,
-                                           control.caller, from_node});
+                                           control.caller, control.from_node});
 }
 
 }  // namespace
@@ -45,7 +42,7 @@ void Forwarder::forward(ForwardTable::Request request) {
     message.command = SharedBytes(nullptr, (*proposal)->command);  // borrowed while encoding
     frame = wire::encode(message);
   } else {
-    frame = control_frame(ctx_, *std::get<ControlPtr>(request), number, deadline_ms - now_ms);
+    frame = control_frame(*std::get<ControlPtr>(request), number, deadline_ms - now_ms);
   }
   table_.add_sent(number, leader, std::move(request));
   if (ctx_.send_frame(leader, std::move(frame)).ok()) {
@@ -60,7 +57,7 @@ void Forwarder::ask_member(raft::NodeId member, ControlPtr control) {
   const uint64_t now_ms = ctx_.now_ms();
   const uint64_t timeout_ms = control->deadline_ms - std::min(now_ms, control->deadline_ms);
   const uint64_t number = table_.next_number();
-  Status sent = ctx_.send_frame(member, control_frame(ctx_, *control, number, timeout_ms));
+  Status sent = ctx_.send_frame(member, control_frame(*control, number, timeout_ms));
   if (!sent.ok()) {
     control->finish(sent.code(), "not reachable");
     return;

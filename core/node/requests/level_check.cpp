@@ -5,8 +5,6 @@
 
 #include <fmt/format.h>
 
-#include "kv/commands/command_codec.hpp"
-
 namespace kvstore::node {
 
 std::vector<MemberLevel> LevelCheck::members() const {
@@ -34,7 +32,7 @@ std::vector<std::string> LevelCheck::holders() const {
 }
 
 Status LevelCheck::check_level(uint32_t level) const {
-  if (ctx_.applied().feature_level >= level) return Status();
+  if (level <= std::max(ctx_.applied().feature_level, kv::kFeatureLevelFloor)) return Status();
   std::vector<std::string> old, unknown;
   for (const MemberLevel& member : members()) {
     if (member.level_max < level) (member.level_max == 0 ? unknown : old).push_back(member.name);
@@ -46,8 +44,7 @@ Status LevelCheck::check_level(uint32_t level) const {
                         level, ctx_.applied().feature_level, fmt::join(old, ", "))};
   }
   if (!ctx_.leads()) return Status();  // let the leader decide
-  // The level of an empty store is not held, see LevelRaiser::is_held().
-  if (const auto names = holders(); !names.empty() && ctx_.applied().revision != 0) {
+  if (const auto names = holders(); !names.empty()) {
     return {Code::kUnsupported,
             fmt::format("this request needs feature level {}, and the cluster has level {}, which "
                         "is held by {}: run 'kvstore-client feature-level raise'",
@@ -62,31 +59,15 @@ Status LevelCheck::check_level(uint32_t level) const {
   return {Code::kBusy, fmt::format("the cluster is being raised to feature level {}", level)};
 }
 
-bool LevelCheck::first_revision_pending() const {
-  if (ctx_.applied().revision != 0 || ctx_.applied().feature_level != kv::kFeatureLevelMin)
-    return false;
-  for (const MemberInfo& member : ctx_.membership().members()) {
-    const PeerInfo* peer = peers_.find(member.id);
-    const bool known = peer != nullptr && peer->handshake.node == member.id.value;
-    if (known && peer->handshake.version_max < kv::kEtcdLevel) return false;
-  }
-  return ctx_.options().feature_level_max >= kv::kEtcdLevel;
-}
-
 // Checks that every member understands the command and can receive it. An entry that a member
 // cannot receive would block all later entries for that member.
 Status LevelCheck::check_supported(const Proposal& proposal) const {
   const uint64_t bytes = proposal.command.size();
-  if (bytes > ctx_.options().payload_bytes_max(ctx_.options().feature_level_max)) {
-    return {Code::kInvalid,
-            fmt::format("the request is {} bytes, but nodes accept at most {}", bytes,
-                        ctx_.options().payload_bytes_max(ctx_.options().feature_level_max))};
+  if (bytes > ctx_.options().payload_bytes_max()) {
+    return {Code::kInvalid, fmt::format("the request is {} bytes, but nodes accept at most {}",
+                                        bytes, ctx_.options().payload_bytes_max())};
   }
-  uint32_t level = proposal.level;
-  if (bytes > ctx_.options().payload_bytes_max(wire::kVersionMin))
-    level = std::max(level, wire::kVersionMin + 1);
-  if (kv::has_caller(proposal.command)) level = std::max(level, kv::kAuthLevel);
-  return check_level(level);
+  return check_level(proposal.level);
 }
 
 void LevelCheck::refuse_unsupported(std::vector<ProposalPtr>* proposals,

@@ -28,9 +28,6 @@ class LevelCheck {
   std::vector<std::string> holders() const;
   // Returns UNSUPPORTED if the cluster is below `level`. The message names the members responsible.
   Status check_level(uint32_t level) const;
-  // Returns true if the state is still at revision 0, but the cluster's first command is expected
-  // to create revision 1.
-  bool first_revision_pending() const;
   // Fails and removes the proposals that need a higher level or are too large. If `deferred` is
   // given, those that need a higher level move there instead.
   void refuse_unsupported(std::vector<ProposalPtr>* proposals,

@@ -50,8 +50,14 @@ bool Proposer::admit(std::vector<ProposalPtr>* proposals) {
 
 void Proposer::propose(std::vector<ProposalPtr> proposals) {
   const bool deletes = admit(&proposals);
+  // LevelRaiser's own command may be waiting, or may have been refused.
+  if (!proposals.empty() && std::max(appended_level(), kv::raised_level(proposals[0]->command)) <
+                                kv::kFeatureLevelFloor) {
+    proposals.insert(proposals.begin(), make_proposal({}, kv::RaiseLevel{kv::kFeatureLevelFloor},
+                                                      proposals[0]->deadline_ms, nullptr));
+  }
   const uint64_t time_ms = log_time_ms();
-  const uint64_t unix_time_ms = stamps_unix_time() ? ctx_.ports().clock->wall_ms() : 0;
+  const uint64_t unix_time_ms = ctx_.ports().clock->wall_ms();
   KVS_ASSERT(ctx_.output().proposals.empty());
   // Keep the commands, so that a rejected one can be sent to the next leader. Sharing avoids a
   // copy.
@@ -61,7 +67,7 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
   uint64_t event_bytes = 0;
   for (size_t i = 0; i < proposals.size(); ++i) {
     kv::stamp_time(&proposals[i]->command, time_ms);
-    kv::stamp_unix_time(&proposals[i]->command, unix_time_ms, appended_level());
+    kv::stamp_unix_time(&proposals[i]->command, unix_time_ms);
     commands.emplace_back(std::move(proposals[i]->command));
     event.proposals.push_back({i, commands.back()});
     event_bytes += commands.back().size();
@@ -80,7 +86,7 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
     } else if (proposal->may_forward &&
                (result.code == Code::kNotLeader || ctx_.raft().transferring())) {
       proposal->command = commands[result.token].view();
-      pass_on(std::move(proposal));
+      forwarder_.retry_later(std::move(proposal));
     } else if (result.code == Code::kBusy && !ctx_.raft().transferring()) {
       proposal->fail(Code::kBusy, "too many writes are waiting to be committed and applied",
                      Committed::kNo);
@@ -90,20 +96,9 @@ void Proposer::propose(std::vector<ProposalPtr> proposals) {
   }
 }
 
-void Proposer::pass_on(ProposalPtr proposal) {
-  kv::stamp_unix_time(&proposal->command, 0);  // the next leader may be an older version
-  forwarder_.retry_later(std::move(proposal));
-}
-
 void Proposer::fail_or_redirect(ControlPtr control, const ProposalOutcome& outcome) {
   if (outcome.code == Code::kNotLeader) return forwarder_.redirect(std::move(control));
   control->fail(outcome.status());
-}
-
-// Older versions stop at the raise, so they never apply a command that follows it in the log. The
-// first writes of a new cluster therefore need not wait until the raise is applied.
-bool Proposer::stamps_unix_time() const {
-  return appended_level() >= kv::kOriginLevel;
 }
 
 bool Proposer::may_change_role() const {
@@ -138,8 +133,7 @@ ProposalPtr Proposer::make_proposal(const kv::auth::Caller& caller, const kv::Co
                                     std::function<void(ProposalOutcome&&)> done) {
   auto proposal = std::make_unique<Proposal>();
   proposal->command = kv::encode_command(command, caller);
-  if (!std::holds_alternative<kv::RaiseLevel>(command))
-    proposal->level = kv::required_level(command);
+  if (!std::holds_alternative<kv::RaiseLevel>(command)) proposal->classify(command);
   proposal->deadline_ms = deadline_ms;
   proposal->may_forward = false;
   proposal->done = Completion<ProposalOutcome>([executor = ctx_.ports().executor,
@@ -169,7 +163,8 @@ void Proposer::apply(std::vector<raft::Entry> committed) {
       batch.proposals.emplace_back(i, std::move(proposal));
     }
   }
-  for (ProposalPtr& displaced : table_.take_displaced()) pass_on(std::move(displaced));
+  for (ProposalPtr& displaced : table_.take_displaced())
+    forwarder_.retry_later(std::move(displaced));
   batch.entries = std::move(committed);
   ctx_.ports().state->apply(std::move(batch));
 }

@@ -49,10 +49,8 @@ class Proposer {
 
  private:
   bool admit(std::vector<ProposalPtr>* proposals);
-  void pass_on(ProposalPtr proposal);
   ProposalPtr make_proposal(const kv::auth::Caller& caller, const kv::Command& command,
                             uint64_t deadline_ms, std::function<void(ProposalOutcome&&)> done);
-  bool stamps_unix_time() const;
   bool may_be_raising() const;
   uint32_t appended_level() const;
 

@@ -21,18 +21,14 @@ bool adds_data(Bytes encoded) {
 // A standby must take all that its source has.
 bool is_enforced(const Context& ctx) {
   const AppliedReport& state = ctx.applied();
-  return has_quota(ctx.options(), state) && (!state.mirror || state.mirror->is_primary());
+  return ctx.options().quota_bytes != 0 && (!state.mirror || state.mirror->is_primary());
 }
 
 }  // namespace
 
-bool has_quota(const Options& options, const kv::Progress& state) {
-  return options.quota_bytes != 0 && state.feature_level >= kv::kAlarmsLevel;
-}
-
 QuotaUsage quota_usage(const Options& options, const kv::Progress& state, uint64_t file_bytes,
                        uint64_t free_bytes) {
-  if (has_quota(options, state)) return {data_bytes(state), options.quota_bytes};
+  if (options.quota_bytes != 0) return {data_bytes(state), options.quota_bytes};
   if (free_bytes == UINT64_MAX) return {file_bytes, 0};
   return {file_bytes, file_bytes + free_bytes - std::min(free_bytes, options.disk_reserve_bytes)};
 }

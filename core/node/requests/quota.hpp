@@ -13,9 +13,6 @@
 
 namespace kvstore::node {
 
-// Returns true if the quota applies. The supervisor then has the state machine count the data.
-bool has_quota(const Options& options, const kv::Progress& state);
-
 struct QuotaUsage {
   uint64_t bytes = 0;
   uint64_t bytes_max = 0;  // 0: unknown

@@ -13,23 +13,23 @@
 namespace kvstore::node {
 namespace {
 
-Status check_command(Bytes encoded, uint32_t* level) {
+Status check_command(Bytes encoded, Proposal* proposal) {
   Result<kv::DecodedCommand> command = kv::decode_command(encoded);
   if (!command) return command.status();
-  *level = kv::required_level(command->command);
+  proposal->classify(command->command);
   const auto* txn = std::get_if<kv::Txn>(&command->command);
   return txn != nullptr ? kv::validate_txn(*txn) : Status();
 }
 
-// Returns the substitute for a response that is too large for an older member.
+// Returns the substitute for a response that is too large for a message.
 template <typename Response>
 std::string too_large(uint64_t request, uint64_t bytes) {
   Response response;
   response.request = request;
   response.code = Code::kIndeterminate;
   response.message = fmt::format(
-      "the request was executed, but its response of {} bytes cannot be forwarded until all "
-      "members are upgraded: connect to the leader directly",
+      "the request was executed, but its response of {} bytes cannot be forwarded: "
+      "connect to the leader directly",
       bytes);
   return wire::encode(response);
 }
@@ -85,7 +85,7 @@ void Router::read(std::vector<ReadPtr> reads) {
     return;
   }
   // The read index of a new cluster may precede its first command.
-  const bool is_new = level_.first_revision_pending();
+  const bool is_new = ctx_.applied().revision == 0 && ctx_.applied().feature_level < kv::kEtcdLevel;
   for (ReadPtr& r : reads) {
     if (is_new && r->consistency != Consistency::kStale && r->min_revision == 0)
       r->min_revision = 1;
@@ -142,12 +142,12 @@ void Router::on_forward_request(raft::NodeId from, const SharedBytes& payload) {
     return;
   }
   const uint64_t bytes = request->command.size();
-  uint32_t level = kv::kFeatureLevelMin;
+  auto proposal = std::make_unique<Proposal>();
   Status status = check_serving();
   if (status.ok() && !ctx_.leads()) status = {Code::kNotLeader, "this node is not the leader"};
   if (status.ok()) status = check_capacity(bytes);
   // A malformed command must not reach the log, where it would stop every node.
-  if (status.ok()) status = check_command(request->command.view(), &level);
+  if (status.ok()) status = check_command(request->command.view(), proposal.get());
   if (!status.ok()) {
     wire::ForwardResponse response;
     response.request = request->request;
@@ -160,9 +160,7 @@ void Router::on_forward_request(raft::NodeId from, const SharedBytes& payload) {
   }
   ++forwarded_requests_;
   forwarded_bytes_ += bytes;
-  auto proposal = std::make_unique<Proposal>();
   proposal->command = request->command.view();
-  proposal->level = level;
   proposal->deadline_ms = ctx_.now_ms() + request->timeout_ms;
   proposal->may_forward = false;
   proposal->done = Completion<ProposalOutcome>(
@@ -235,7 +233,7 @@ void Router::post_response(raft::NodeId to, const Response& response, uint64_t r
   ctx_.ports().executor->post([=, this, frame = wire::encode(response)]() mutable {
     forwarded_requests_ -= requests;
     forwarded_bytes_ -= bytes;
-    if (frame.size() > ctx_.options().payload_bytes_max(ctx_.applied().feature_level))
+    if (frame.size() > ctx_.options().payload_bytes_max())
       frame = too_large<Response>(number, frame.size());
     respond(to, std::move(frame));
   });

@@ -140,7 +140,7 @@ void StatusReport::cluster_status(ControlPtr control) {
     for (const MemberInfo& member : ctx_.membership().members()) {
       ControlPtr ask =
           make_request(inquiry, kMemberHealthVerb, &inquiry->health[id_text(member.id)]);
-      ask->may_forward = false;  // an older member responds with NOT_LEADER
+      ask->may_forward = false;
       if (member.id == ctx_.identity().id) {
         health_.check(std::move(ask));
       } else {

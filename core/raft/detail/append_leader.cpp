@@ -61,7 +61,7 @@ bool RaftNode::Impl::send_append(Progress& peer) {
   // An unresponsive peer is probed without entries.
   const bool empty_probe = peer.state == State::kProbe && !is_active(peer);
   if (const Index last = last_for(peer, log_); !empty_probe && peer.next <= last) {
-    entries = log_.cached(peer.next, last, append_bytes_max_);
+    entries = log_.cached(peer.next, last, options_.append_bytes_max);
     if (entries.empty()) {
       request_load(peer);
       return false;
@@ -101,7 +101,7 @@ void RaftNode::Impl::request_load(Progress& peer) {
   peer.load_pending = true;
   peer.load_first = peer.next;
   const Index last = std::min(last_for(peer, log_), log_.first_cached() - 1);
-  out_->loads.push_back({peer.id, peer.next, last, append_bytes_max_});
+  out_->loads.push_back({peer.id, peer.next, last, options_.append_bytes_max});
 }
 
 void RaftNode::Impl::handle(EntriesLoaded& event) {

@@ -228,7 +228,6 @@ struct RaftNode::Impl {
   bool disk_stalled() const;
 
   const Options options_;
-  uint64_t append_bytes_max_ = options_.append_bytes_max;
   Random random_;
   Output* out_ = nullptr;  // of the current step
   uint64_t ticks_ = 0;

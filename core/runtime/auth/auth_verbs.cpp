@@ -33,16 +33,10 @@ Status check_member_list(const std::string& status_json) {
   const auto status = sdk::parse_json<nlohmann::json>(status_json);
   if (!status.is_object() || status.value("source", "") != "leader")
     return {Code::kUnreachable, "the leader did not report the state of the members: try again"};
-  std::vector<std::string> old, silent;
+  std::vector<std::string> silent;
   for (const nlohmann::json& member : status.value("members", nlohmann::json::array())) {
     if (member.value("role", "") == "pending") continue;
-    if (member.value("feature_level_max", kv::kAuthLevel) < kv::kAuthLevel)
-      old.push_back(member.value("node_id", ""));
     if (!member.value("healthy", false)) silent.push_back(member.value("node_id", ""));
-  }
-  if (!old.empty()) {
-    return {Code::kUnsupported, fmt::format("auth needs feature level {}: upgrade {}",
-                                            kv::kAuthLevel, fmt::join(old, ", "))};
   }
   if (silent.empty()) return Status();
   return {Code::kConflict,
@@ -105,7 +99,7 @@ void propose_change(Gate* gate, kv::auth::Change change, const kv::auth::Caller&
   const kv::Command command(std::move(change));
   auto proposal = std::make_unique<Proposal>();
   proposal->command = kv::encode_command(command, caller);
-  proposal->level = kv::required_level(command);
+  proposal->classify(command);
   proposal->deadline_ms = deadline_ms;
   proposal->may_forward = may_forward;
   proposal->done =

@@ -82,7 +82,7 @@ Result<ProposalPtr> make_proposal(Engine::Frontend* frontend, const kv::Command&
                                   std::function<void(const ProposalOutcome&)> done) {
   auto proposal = std::make_unique<Proposal>();
   proposal->command = kv::encode_command(command, verdict.caller);
-  proposal->level = kv::required_level(command);
+  proposal->classify(command);
   proposal->deadline_ms = deadline_ms;
   proposal->may_forward = (call_flags & KVS_CALL_NO_FORWARD) == 0;
   uint64_t bytes = proposal->command.size();
@@ -222,9 +222,6 @@ struct TxnRequest {
 
   Status start(const Verdict& verdict) {
     Engine& engine = frontend->engine();
-    // A cluster with an older member cannot check it.
-    if (txn.request && engine.parts().machine->feature_level() < kv::kRequestRevisionLevel)
-      txn.request->revision = 0;
     Result<ProposalPtr> proposal =
         make_proposal(frontend, kv::Command(std::move(txn)), verdict, deadline_ms, flags,
                       [to = frontend, record = audit, fn = done, data = user, owners = uploads,

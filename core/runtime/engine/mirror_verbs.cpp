@@ -161,7 +161,7 @@ void MirrorVerbs::propose(const JobPtr& job, size_t next) {
   const kv::Command command = std::move(job->commands[next]);
   auto proposal = std::make_unique<Proposal>();
   proposal->command = kv::encode_command(command, job->verdict.caller);
-  proposal->level = std::max(kv::kMirrorLevel, kv::required_level(command));
+  proposal->classify(command);
   proposal->deadline_ms = job->control->deadline_ms;
   proposal->may_forward = job->control->may_forward;
   const bool is_step = std::holds_alternative<kv::MirrorCommand>(command);

@@ -159,11 +159,10 @@ Status SnapshotStreams::stream_to(const Outgoing& task, raft::LogId* last) {
   *last = header->meta.last;
   Result<std::vector<kv::ScanOptions>> ranges = snapshot_ranges(*header, task.peer);
   if (!ranges) return ranges.status();
-  Result<std::string> encoded = wire::encode_snapshot_header(*header);
-  if (!encoded) return encoded.status();
-  if (parts_.link != nullptr) encoded->insert(0, wire::replica_frame_head(parts_.self, task.peer));
+  std::string encoded = wire::encode_snapshot_header(*header);
+  if (parts_.link != nullptr) encoded.insert(0, wire::replica_frame_head(parts_.self, task.peer));
   Result<plugin::TxStream> stream =
-      parts_.transport->stream_open(task.node.value, *encoded, 0, parts_.chunk_timeout_ms);
+      parts_.transport->stream_open(task.node.value, encoded, 0, parts_.chunk_timeout_ms);
   if (!stream) return stream.status();
   Status sent = Status();
   const auto write = [&](Bytes chunk) {
@@ -172,7 +171,7 @@ Status SnapshotStreams::stream_to(const Outgoing& task, raft::LogId* last) {
     return sent;
   };
   Status written =
-      wire::write_snapshot(**view, write, header->stream_configuration(), std::move(*ranges));
+      wire::write_snapshot(**view, write, header->meta.configuration.encode(), std::move(*ranges));
   // Dropping the stream aborts it: the receiver keeps nothing of a state that cannot be read.
   if (!written.ok()) {
     return sent.ok() ? handle_read_error(written) : written;

@@ -27,9 +27,8 @@ MemberView to_member_view(const nlohmann::json& member, const std::string& api_n
 ClusterView to_cluster_view(const nlohmann::json& status, const std::string& api_name) {
   ClusterView view;
   for (const nlohmann::json& member : status.at("members")) {
-    // A leader with an older version reports pending members without an id.
     // Clients would use a host-only node as an endpoint.
-    if (!member.contains("id") || member.value("role", "") == "host") continue;
+    if (member.value("role", "") == "host") continue;
     view.members[member_id_of(member)] = to_member_view(member, api_name);
     if (member.value("healthy", false) && member.value("space_low", false))
       view.alarms.insert({member_id_of(member), "NOSPACE"});

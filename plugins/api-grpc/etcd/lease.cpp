@@ -154,13 +154,7 @@ Task<> lease_time_to_live(Call& call, const pb::LeaseTimeToLiveRequest& request,
     response->set_grantedttl(whole_seconds(page.at("ttl_ms")));
     if (!request.keys()) break;
     for (const json& entry : page.at("keys")) {
-      std::string key = decode_lease_key(entry);
-      // An older leader always returns the first page.
-      if (key <= last_key) {
-        throw Status(Code::kFailedPrecondition,
-                     "upgrade the leader to list all keys of this lease");
-      }
-      last_key = std::move(key);
+      last_key = decode_lease_key(entry);
       call.reserve_memory(sizeof last_key + last_key.size());
       response->add_keys(last_key);
     }

@@ -146,7 +146,8 @@ Task<uint64_t> await_applied(Call& call) {
 
 Task<> set_header_of_verb(Call& call, const nlohmann::json& result, pb::ResponseHeader* header) {
   uint64_t revision = result.value("revision", uint64_t{0});
-  if (revision == 0) revision = co_await await_applied(call);  // an older leader omits it
+  if (revision == 0)
+    revision = co_await await_applied(call);  // the leader has finished a revocation first
   raise_to(&call.keyspace().written_revision, revision);
   set_header(call, revision, header);
 }

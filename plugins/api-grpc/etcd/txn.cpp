@@ -56,7 +56,7 @@ kvs_compare to_compare(const pb::Compare& compare) {
   kvs_compare out{};
   out.target = kTargets[compare.target()];
   out.op = kOperators[compare.result()];
-  // The flag needs feature level 5, so omit it where it has no effect.
+  // In other comparisons, the flag has no effect.
   if (!compare.range_end().empty() || (out.target == KVS_CMP_VALUE && out.op == KVS_CMP_NE)) {
     out.flags = KVS_CMP_ABSENT_AS_ZERO;
   }

@@ -64,9 +64,8 @@ class ValueDecoder {
     body_bytes_ += piece.size();
     if (parser_) {
       decoded_.clear();
-      if (!parser_->feed(piece, &decoded_) || (is_last && !parser_->finish()))
-        throw bad_request(parser_->error());
-      if (is_last && parser_->has_key() && parser_->key() != key_) {
+      parser_->feed(piece, is_last, &decoded_);
+      if (is_last && parser_->key() && parser_->key() != key_) {
         throw bad_request("key: differs from the key in the path");
       }
       piece = decoded_;

@@ -160,10 +160,9 @@ void prepare_keyspace(VerbCall& call) {
   call.arguments["name"] = to_utf8(decode_path(call.request.tail, "the name of the keyspace"));
 }
 
-// An older leader refuses the argument, even if it is false.
 void prepare_keyspace_deletion(VerbCall& call) {
   prepare_keyspace(call);
-  if (call.params().boolean("if_empty", false)) call.arguments["if_empty"] = true;
+  call.arguments["if_empty"] = call.params().boolean("if_empty", false);
 }
 
 // ---- Users, roles and service keys

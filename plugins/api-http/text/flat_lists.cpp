@@ -1,8 +1,7 @@
 #include "text/flat_lists.hpp"
 
 #include <algorithm>
-
-#include "text/json_text.hpp"
+#include <utility>
 
 namespace kvstore::http {
 namespace {
@@ -10,51 +9,63 @@ namespace {
 // More fields than any valid object has. Bounds the cost of the linear lookups.
 constexpr size_t kListFieldsMax = 32;
 constexpr size_t kUsualFieldCount = 6;
-// Length limit for an unknown name in a message.
-constexpr size_t kShownNameBytesMax = 64;
 
-std::string shown_name(std::string_view name) {
-  return to_utf8(name.substr(0, kShownNameBytesMax));
-}
+class ListReader final : public JsonReader {
+ public:
+  explicit ListReader(const std::vector<FlatList>& lists) : lists_(lists), seen_(lists.size()) {}
 
-// Consumes `bracket`, or returns false if another kind of value begins here.
-bool open_container(JsonScanner& scanner, char bracket) {
-  if (scanner.accept(bracket)) return true;
-  if (!scanner.at_container()) scanner.take_scalar();  // throws if it is not a value
-  return false;
-}
+ private:
+  enum Depth : uint8_t { kOutside, kInBody, kInList, kInObject };
 
-// Calls `read_member` for each member of an open container, and consumes the closing `bracket`.
-template <typename Fn>
-void read_members(JsonScanner& scanner, char bracket, Fn read_member) {
-  if (scanner.accept(bracket)) return;
-  do {
-    read_member();
-  } while (scanner.accept(','));
-  scanner.expect(bracket);
-}
-
-void read_field(JsonScanner& scanner, FlatObject* object) {
-  std::string name = scanner.take_string();
-  scanner.expect(':');
-  if (scanner.at_container()) throw object->error(name, "must not be an object or a list");
-  object->add(std::move(name), scanner.take_scalar());
-}
-
-void read_flat_list(JsonScanner& scanner, const FlatList& list) {
-  const std::string name(list.name);
-  if (!open_container(scanner, '[')) throw bad_request(name + ": must be a list");
-  uint64_t count = 0;
-  read_members(scanner, ']', [&] {
-    FlatObject object(name + '[' + std::to_string(count) + ']');
-    if (!open_container(scanner, '{')) throw bad_request(object.path() + ": must be an object");
-    if (++count > list.objects_max) {
-      throw bad_request(name + ": more than " + std::to_string(list.objects_max) + " entries");
+  void on_open(bool is_object) override {
+    if (depth_ == kInObject) throw object_->error(name_, "must not be an object or a list");
+    if (is_object == (depth_ == kInBody)) throw wrong_type();
+    if (++depth_ != kInObject) return;
+    object_.emplace(next_path());
+    if (++count_ > list_->objects_max) {
+      throw bad_request(std::string(list_->name) + ": more than " +
+                        std::to_string(list_->objects_max) + " entries");
     }
-    read_members(scanner, '}', [&] { read_field(scanner, &object); });
-    list.on_object(std::move(object));
-  });
-}
+  }
+  void on_close() override {
+    if (depth_-- == kInObject) list_->on_object(std::move(*object_));
+  }
+  void on_name(std::string name) override {
+    name_ = std::move(name);
+    if (depth_ == kInObject) return;
+    list_ = std::ranges::find(lists_, name_, &FlatList::name);
+    if (list_ == lists_.end()) throw bad_request("unknown field \"" + name_ + "\"");
+    const auto index = static_cast<size_t>(list_ - lists_.begin());
+    if (seen_[index]) throw bad_request(name_ + ": given twice");
+    seen_[index] = true;
+    count_ = 0;
+  }
+  void on_string(std::string_view piece, bool is_last) override {
+    text_ += piece;
+    if (is_last) on_scalar({JsonScalar::Kind::kString, std::exchange(text_, {})});
+  }
+  void on_scalar(JsonScalar value) override {
+    if (depth_ != kInObject) throw wrong_type();
+    object_->add(std::move(name_), std::move(value));
+  }
+
+  std::string next_path() const {
+    return std::string(list_->name) + '[' + std::to_string(count_) + ']';
+  }
+  ApiError wrong_type() const {
+    return bad_request(depth_ == kOutside  ? "the body must be a JSON object"
+                       : depth_ == kInBody ? name_ + ": must be a list"
+                                           : next_path() + ": must be an object");
+  }
+
+  const std::vector<FlatList>& lists_;
+  std::vector<bool> seen_;
+  std::vector<FlatList>::const_iterator list_;
+  std::optional<FlatObject> object_;
+  std::string name_, text_;
+  int depth_ = kOutside;
+  uint64_t count_ = 0;  // of the objects in list_
+};
 
 }  // namespace
 
@@ -118,24 +129,11 @@ void FlatObject::reject_rest(std::string_view what) const {
 }
 
 ApiError FlatObject::error(std::string_view field, std::string_view what) const {
-  return bad_request(path_ + "." + shown_name(field) + ": " + std::string(what));
+  return bad_request(path_ + "." + std::string(field) + ": " + std::string(what));
 }
 
 void parse_flat_lists(std::string_view body, const std::vector<FlatList>& lists) {
-  JsonScanner scanner(body);
-  if (!open_container(scanner, '{')) throw bad_request("the body must be a JSON object");
-  std::vector<bool> seen(lists.size());
-  read_members(scanner, '}', [&] {
-    const std::string name = scanner.take_string();
-    const auto list = std::ranges::find(lists, name, &FlatList::name);
-    if (list == lists.end()) throw bad_request("unknown field \"" + shown_name(name) + "\"");
-    const auto index = static_cast<size_t>(list - lists.begin());
-    if (seen[index]) throw bad_request(name + ": given twice");
-    seen[index] = true;
-    scanner.expect(':');
-    read_flat_list(scanner, *list);
-  });
-  scanner.expect_end();
+  ListReader(lists).read(body, true);
 }
 
 }  // namespace kvstore::http

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "api_error.hpp"
-#include "text/json_scanner.hpp"
+#include "text/json_reader.hpp"
 
 namespace kvstore::http {
 

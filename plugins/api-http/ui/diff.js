@@ -1,37 +1,26 @@
 // Compares and merges lists of lines.
 
-const CELLS_MAX = 4_000_000;
+import { diffArrays } from "./vendor/codemirror-6/codemirror.js";
+
+// The time grows with the square of this number of added and removed lines.
+const EDITS_MAX = 2000;
 
 /**
  * Returns the changes from `a` to `b`. Each replaces a.slice(start, end) with `lines`.
- * If the changed part is too long for the quadratic algorithm, it becomes a single change.
+ * If there are too many, they become a single change.
  */
 export function diff(a, b) {
-  let [first, endA, endB] = [0, a.length, b.length];
-  while (first < endA && first < endB && a[first] === b[first]) first++;
-  while (endA > first && endB > first && a[endA - 1] === b[endB - 1]) endA--, endB--;
-  const [rows, columns] = [endA - first, endB - first];
-  if (rows * columns > CELLS_MAX) return [{ start: first, end: endA, lines: b.slice(first, endB) }];
-
-  // common[at(i, j)] is the length of the longest common subsequence from a[i] and b[j] on.
-  const common = new Uint16Array((rows + 1) * (columns + 1));
-  const at = (i, j) => (i - first) * (columns + 1) + j - first;
-  for (let i = endA - 1; i >= first; i--) {
-    for (let j = endB - 1; j >= first; j--) {
-      common[at(i, j)] = a[i] === b[j] ? common[at(i + 1, j + 1)] + 1
-        : Math.max(common[at(i + 1, j)], common[at(i, j + 1)]);
-    }
-  }
+  const parts = diffArrays(a, b, { maxEditLength: EDITS_MAX });
+  if (!parts) return [{ start: 0, end: a.length, lines: b }];
   const changes = [];
-  for (let i = first, j = first; i < endA || j < endB;) {
-    if (i < endA && j < endB && a[i] === b[j]) {
-      i++, j++;
-      continue;
+  let at = 0;
+  for (const { added, removed, value } of parts) {
+    if ((added || removed) && changes.at(-1)?.end !== at) {
+      changes.push({ start: at, end: at, lines: [] });
     }
-    if (changes.at(-1)?.end !== i) changes.push({ start: i, end: i, lines: [] });
-    const removes = j === endB || (i < endA && common[at(i + 1, j)] >= common[at(i, j + 1)]);
-    if (removes) changes.at(-1).end = ++i;
-    else changes.at(-1).lines.push(b[j++]);
+    if (added) changes.at(-1).lines = changes.at(-1).lines.concat(value);
+    else at += value.length;
+    if (removed) changes.at(-1).end = at;
   }
   return changes;
 }

@@ -132,11 +132,9 @@ class OnePast final : public Invariant {
     }
   }
 
-  // Below kOriginLevel, a command must have no Unix time, and its changes have no origin.
   void check_origin(Checker& checker, SimNode& node, const kv::ChangeView& change) {
     const auto logged = origins_.find(change.revision);
     if (logged == origins_.end() || change.origin == logged->second) return;
-    if (logged->second.time_ms == 0 && change.origin == kv::Origin()) return;
     checker.violated(name(), fmt::format("{} has another origin for revision {} than the log",
                                          node.name(), change.revision));
   }

@@ -171,7 +171,7 @@ class Scenario {
     if (!via.running()) return;
     auto proposal = std::make_unique<node::Proposal>();
     proposal->command = kv::encode_command(command);
-    proposal->level = kv::required_level(command);
+    proposal->classify(command);
     proposal->deadline_ms = via.clock_ms() + SimCluster::kTimeoutMs;
     proposal->done = node::Completion<node::ProposalOutcome>([this, on_ok](const auto& outcome) {
       count(outcome.code);

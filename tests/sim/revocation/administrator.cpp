@@ -10,7 +10,7 @@ void submit(World* world, SimNode* node, const kv::Command& command, const kv::a
             std::function<void(const node::ProposalOutcome&)> done) {
   auto proposal = std::make_unique<node::Proposal>();
   proposal->command = kv::encode_command(command, caller);
-  proposal->level = kv::required_level(command);
+  proposal->classify(command);
   proposal->deadline_ms = node->clock_ms() + kRequestTimeoutMs;
   proposal->done = node::Completion<node::ProposalOutcome>(
       [world, done = std::move(done)](node::ProposalOutcome&& outcome) {

@@ -69,7 +69,8 @@ class Scenario {
       cluster_[i].start();
     }
     const auto has_level = [this] {
-      return cluster_.converged() && cluster_[0].node().applied().feature_level >= kv::kAuthLevel;
+      return cluster_.converged() &&
+             cluster_[0].node().applied().feature_level >= kv::kFeatureLevelFloor;
     };
     if (!cluster_.run_until(has_level) || !administrator_.set_up()) return false;
     cluster_.network.faults = plan_.network;

@@ -105,7 +105,7 @@ WritePtr SimCluster::propose(size_t node, const kv::Command& command, uint64_t t
   call->node = node;
   auto proposal = std::make_unique<node::Proposal>();
   proposal->command = kv::encode_command(command, caller);
-  proposal->level = kv::required_level(command);
+  proposal->classify(command);
   proposal->deadline_ms = nodes_[node]->clock_ms() + timeout_ms;
   proposal->may_forward = may_forward;
   proposal->done = node::Completion<node::ProposalOutcome>(

@@ -214,11 +214,7 @@ class SimNode final : public Endpoint,
   // ---- Endpoint
   const std::string& address() const override { return config.address; }
   wire::Handshake handshake() const override;
-  uint64_t message_bytes_max() const override {
-    const node::Options& o = config.options;
-    return o.feature_level_max == wire::kVersionMin ? o.message_bytes_max_lowest_level
-                                                    : o.message_bytes_max;
-  }
+  uint64_t message_bytes_max() const override { return config.options.message_bytes_max; }
   Status meet(const wire::Handshake& remote, raft::NodeId dialed) override;
   void on_message(raft::NodeId from, SharedBytes payload) override;
   void on_connected(raft::NodeId peer) override;

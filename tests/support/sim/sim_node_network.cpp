@@ -103,18 +103,14 @@ void SimNode::send(raft::NodeId peer, raft::Term term) {
       bytes += chunk;
       return Status();
     };
-    Status written =
-        wire::write_snapshot(**view, write, header->stream_configuration(), std::move(*ranges));
+    Status written = wire::write_snapshot(**view, write, header->meta.configuration.encode(),
+                                          std::move(*ranges));
     KVS_ASSERT(written.ok());
-    Result<std::string> encoded = wire::encode_snapshot_header(*header);
-    if (!encoded) {
-      return enter_later(0,
-                         [peer](node::Node& n) { n.on_snapshot_sent(peer, Code::kInvalid, {}); });
-    }
+    std::string encoded = wire::encode_snapshot_header(*header);
     ++streams_;
-    if (link_ != nullptr) encoded->insert(0, wire::replica_frame_head(id_, peer));
+    if (link_ != nullptr) encoded.insert(0, wire::replica_frame_head(id_, peer));
     network_->stream(host_, link_ != nullptr ? link_->keyspace().node_of(peer) : peer,
-                     std::move(*encoded), std::move(bytes),
+                     std::move(encoded), std::move(bytes),
                      [this, life = life_, peer, last = header->meta.last](Status status) {
                        if (life != life_) return;
                        --streams_;

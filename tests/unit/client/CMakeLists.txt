@@ -9,7 +9,7 @@ target_include_directories(client_test PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/../..
 
 kvs_test(client_cli_test LABEL unit
   SOURCES commands_test.cpp completion_test.cpp import_test.cpp options_test.cpp display_test.cpp progress_test.cpp
-    snapshot_test.cpp value_io_test.cpp watch_test.cpp scripted_server.cpp
+    snapshot_test.cpp time_text_test.cpp value_io_test.cpp watch_test.cpp scripted_server.cpp
   LINK kvstore_client_cli kvstore_wire nlohmann_json::nlohmann_json Poco::Net Poco::Foundation)
 
 kvs_test(client_bench_test LABEL unit

@@ -211,6 +211,7 @@ const ChangeFile kFile{4, 9, 90};
 std::string write_file(const std::vector<Change>& all, const seal::KeyPtr& key) {
   ChangeWriter writer(ScratchFile::create().value(), kCluster, kFile.first, key);
   for (const Change& change : all) REQUIRE(writer.add(change).ok());
+  REQUIRE(writer.add_rules({}).ok());
   REQUIRE(writer.finish(kFile.last, kFile.time_ms).value().name() == kFile.name());
   std::string bytes;
   const auto append = [&](Bytes piece) {

@@ -42,6 +42,7 @@ struct Backup {
 
     backup::ChangeWriter writer(tools::ScratchFile::create().value(), catalog.cluster, 2, nullptr);
     for (const backup::Change& change : changes) REQUIRE(writer.add(change).ok());
+    REQUIRE(writer.add_rules({}).ok());
     catalog.changes = {writer.finish(changes.back().revision, 9000).value()};
     REQUIRE(destination->put(catalog.path_of(catalog.changes[0]), writer.file()).ok());
   }
@@ -62,7 +63,7 @@ struct Backup {
   // Adds a file without changes of keys.
   void add(const backup::ChangeFile& file, const backup::RuleChanges& rules) {
     backup::ChangeWriter writer(tools::ScratchFile::create().value(), catalog.cluster, file.first,
-                                nullptr, /*with_rules=*/true);
+                                nullptr);
     REQUIRE(writer.add_rules(rules).ok());
     catalog.changes.push_back(writer.finish(file.last, file.time_ms).value());
     REQUIRE(destination->put(catalog.path_of(file), writer.file()).ok());

@@ -161,8 +161,7 @@ TEST_CASE("whatever the configuration allows fits a message between nodes") {
   CHECK(largest("limits.txn_bytes_max") + operations * kAroundOperation <= room);
   CHECK(kv::kResultBytesMax + operations * kAroundOperation <= room);
   // Values are uploaded in parts.
-  CHECK(kv::kPartBytes + kv::kKeyBytesMax <=
-        wire::kMessageBytesMaxLowestLevel - wire::kMessageHeadBytesMax);
+  CHECK(kv::kPartBytes + kv::kKeyBytesMax <= room);
 }
 
 TEST_CASE("the examples are valid") {

@@ -11,6 +11,8 @@
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
+#include "api_error.hpp"
+
 namespace kvstore::http::put_body_test {
 using nlohmann::json;
 
@@ -26,17 +28,16 @@ struct Outcome {
 Outcome parse(std::string_view text, size_t step) {
   PutBodyParser parser(64);
   Outcome outcome;
-  bool ok = true;
-  for (size_t i = 0; ok && i < text.size(); i += step) {
-    ok = parser.feed(text.substr(i, step), &outcome.value);
-  }
-  if (!ok || !parser.finish()) {
-    CHECK(!parser.error().empty());
+  try {
+    for (; text.size() > step; text.remove_prefix(step))
+      parser.feed(text.substr(0, step), false, &outcome.value);
+    parser.feed(text, true, &outcome.value);
+  } catch (const ApiError&) {
     return {};
   }
   outcome.ok = true;
-  outcome.has_key = parser.has_key();
-  outcome.key = parser.key();
+  outcome.has_key = parser.key().has_value();
+  outcome.key = parser.key().value_or("");
   return outcome;
 }
 
@@ -195,19 +196,23 @@ TEST_CASE("mutations of valid documents") {
 
 TEST_CASE("errors name the problem and the position") {
   const auto error_of = [](std::string_view text) {
-    PutBodyParser parser(64);
     std::string value;
-    static_cast<void>(parser.feed(text, &value) && parser.finish());
-    return parser.error();
+    try {
+      PutBodyParser(64).feed(text, true, &value);
+    } catch (const ApiError& error) {
+      return std::string(error.what());
+    }
+    return std::string();
   };
   CHECK(error_of(R"({"ttl": 5})").find("unknown field \"ttl\"") == 0);
   CHECK(error_of(R"({"value": "a*"})") ==
-        "value: not valid base64 (at byte 12 of the body): use the field \"text\" for plain text");
+        "value: not valid base64: use the field \"text\" for plain text");
   for (const char* document : {R"({"colour": "red"})", "[1, 2]", "5", "{}", R"({"value": {}})"}) {
     CHECK(error_of(document).find("application/octet-stream") != std::string::npos);
   }
   CHECK(error_of(R"({"value": 5})").find("value: must be a string") == 0);
   CHECK(error_of("{}").find("value: missing") == 0);
+  CHECK(error_of(R"({"text" 1})").find("not valid JSON in UTF-8 (at byte 9)") != std::string::npos);
   CHECK(error_of("").find("the body is empty") == 0);
 }
 

@@ -12,7 +12,7 @@ using auth::Mode;
 
 struct Secured : Machine {
   explicit Secured(Mode mode = Mode::kOn, const Limits& all = {}) : Machine(all) {
-    apply(RaiseLevel{kAuthLevel});
+    apply(RaiseLevel{kFeatureLevelFloor});
     REQUIRE(apply(sample_rules(mode)).code == Code::kOk);
   }
 
@@ -78,7 +78,7 @@ TEST_CASE("access: a state with damaged rules does not open") {
   MemoryData data = m.store.data();
   data.tables[kTableSystem]["auth/state"].pop_back();
   m.store.replace(data);
-  CHECK(StateMachine::open(&m.store, kAuthLevel).status().code() == Code::kCorrupt);
+  CHECK(StateMachine::open(&m.store, kFeatureLevelFloor).status().code() == Code::kCorrupt);
 }
 
 TEST_CASE("access: no view is newer than the rules") {
@@ -132,8 +132,8 @@ TEST_CASE("access: clients need a user, and the leader does not") {
     CHECK(m.code(0, command) == Code::kUnauthenticated);
   }
   CHECK(m.store.data().contents() == before);
-  for (const Command& command : std::vector<Command>{SweepUploads{UINT64_MAX}, Checkpoint{},
-                                                     Compact{1, 1}, RaiseLevel{kAuthLevel}}) {
+  for (const Command& command : std::vector<Command>{
+           SweepUploads{UINT64_MAX}, Checkpoint{}, Compact{1, 1}, RaiseLevel{kFeatureLevelFloor}}) {
     CAPTURE(command.index());
     CHECK(m.code(kAlice, command) == Code::kDenied);
     CHECK(m.code(0, command) == Code::kOk);
@@ -308,8 +308,7 @@ TEST_CASE("access: a caller survives the encoding, and does not hide the command
     CHECK(decoded->leader_time_ms == 42);
     CHECK(decoded->command == command);
     CHECK(decoded->caller == caller);
-    CHECK(has_caller(encoded));
-    CHECK(!has_caller(encode_command(command, {0, 1, 2, 3})));
+    CHECK(encode_command(command, {0, 1, 2, 3}) == encode_command(command));
     CHECK(is_rules_change(encoded) == std::holds_alternative<auth::Change>(command));
     CHECK(is_txn(encoded) == std::holds_alternative<Txn>(command));
     CHECK(watchable_compaction(encoded) == (std::holds_alternative<Compact>(command) ? 5u : 0u));

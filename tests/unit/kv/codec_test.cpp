@@ -122,7 +122,8 @@ TEST_CASE("commands survive their encoding") {
 
 TEST_CASE("commands that change keys get a Unix time, which can be replaced and removed") {
   for (const Command& command :
-       {Command(sample_txn()), Command(revision_txn()), Command(LeaseEnd{{{3, 7}}})}) {
+       {Command(sample_txn()), Command(revision_txn()), Command(LeaseEnd{{{3, 7}}}),
+        Command(auth::Change()), Command(NamespaceChange{"n"})}) {
     const std::string plain = encode_command(command, {.user = 5});
     std::string encoded = plain;
     for (const uint64_t time_ms : {UINT64_MAX, uint64_t{1}}) {
@@ -130,7 +131,7 @@ TEST_CASE("commands that change keys get a Unix time, which can be replaced and 
       CHECK(encoded.size() == plain.size() + 8);
       CHECK(decode_command(encoded).value().unix_time_ms == time_ms);
       CHECK(decode_command(encoded).value().command == command);
-      CHECK(has_caller(encoded));
+      CHECK(decode_command(encoded).value().caller.user == 5);
       CHECK(is_txn(encoded) == is_txn(plain));
     }
     stamp_unix_time(&encoded, 0);
@@ -139,16 +140,6 @@ TEST_CASE("commands that change keys get a Unix time, which can be replaced and 
   std::string other = encode_command(Checkpoint{});
   stamp_unix_time(&other, 1);
   CHECK(other == encode_command(Checkpoint{}));
-}
-
-TEST_CASE("changes of rules and namespaces get a Unix time only from the mirror's level") {
-  for (const Command& command : {Command(auth::Change()), Command(NamespaceChange{"n"})}) {
-    std::string encoded = encode_command(command);
-    stamp_unix_time(&encoded, 5, kMirrorLevel - 1);
-    CHECK(encoded == encode_command(command));
-    stamp_unix_time(&encoded, 5, kMirrorLevel);
-    CHECK(decode_command(encoded).value().unix_time_ms == 5);
-  }
 }
 
 TEST_CASE("a change has the previous format unless it has an origin") {

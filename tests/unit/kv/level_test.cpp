@@ -58,14 +58,5 @@ TEST_CASE("a lease ends in one revision unless it alone exceeds the limit") {
   CHECK(m.table_size(kTableUser) == 0);
 }
 
-TEST_CASE("commands that older members would treat differently need the level") {
-  CHECK(required_level(Compact{1, 1}) == kFeatureLevelMin);
-  CHECK(required_level(Compact{1, 1, true}) == kEtcdLevel);
-  CHECK(required_level(LeaseGrant{kChosenLeaseIdMax, kTtlMsMax}) == kFeatureLevelMin);
-  CHECK(required_level(LeaseGrant{kChosenLeaseIdMax + 1, kTtlMsMax}) == kEtcdLevel);
-  CHECK(required_level(LeaseGrant{1, kTtlMsMax + 1}) == kEtcdLevel);
-  CHECK(required_level(txn({put_leased("k", "v", kChosenLeaseIdMax + 1)})) == kEtcdLevel);
-}
-
 }  // namespace
 }  // namespace kvstore::kv::test::level_test

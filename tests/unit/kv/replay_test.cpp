@@ -81,7 +81,7 @@ TEST_CASE("replay: random commands give the same keys") {
     CAPTURE(seed);
     Generator generator(seed, {.more_keys = 20});
     Machine original, copy;
-    original.apply(RaiseLevel{kAuthLevel});
+    original.apply(RaiseLevel{kFeatureLevelFloor});
     for (int i = 0; i < 100; i++) original.apply(generator.next().command);
     copy.store.replace(original.store.data());
     std::string file;
@@ -109,7 +109,7 @@ TEST_CASE("replay: random commands give the same keys") {
 
 TEST_CASE("replay: access rules and quotas reject nothing, and apply again afterwards") {
   Machine m;
-  m.apply({RaiseLevel{kAuthLevel}, NamespaceChange{"n/", false, 1, 0}});
+  m.apply({RaiseLevel{kFeatureLevelFloor}, NamespaceChange{"n/", false, 1, 0}});
   REQUIRE(m.apply(kvstore::test::sample_rules(auth::Mode::kOn)).code == Code::kOk);
   REQUIRE(replay(&m, {{2, {}, "n/a", 1, 2, 0, 0, "1"}, {3, {}, "n/b", 1, 3, 0, 0, "22"}}).ok());
   CHECK((*read_namespaces(**m.store.open_view()) == std::vector{Namespace{"n/", 1, 0, 2, 9}}));

@@ -198,7 +198,7 @@ TEST_CASE("a store without its machine record, or with a damaged one, is not ope
 
 TEST_CASE("the feature level rises for later commands, and is stored") {
   Machine m;
-  CHECK(m.machine->feature_level() == wire::kVersionMin);
+  CHECK(m.machine->feature_level() == kFeatureLevelMin);
   const std::vector<CommandResult> results = m.apply(std::vector<Command>{
       txn({put("a", "1")}), RaiseLevel{wire::kVersionMax}, RaiseLevel{wire::kVersionMin}});
   CHECK(results[1].code == Code::kOk);
@@ -227,7 +227,7 @@ TEST_CASE("a version that is too old stops at a higher feature level and does no
   CHECK(refused.code() == Code::kIncompatible);
   CHECK(refused.message().starts_with("the data has feature level " + std::to_string(above)));
   CHECK(StateMachine::open(&m.store, above).ok());
-  data.tables[kTableSystem]["feature"] = encode_feature(wire::kVersionMin);
+  data.tables[kTableSystem]["feature"] = encode_feature(kFeatureLevelMin);
   m.store.replace(data);
   CHECK(StateMachine::open(&m.store, wire::kVersionMax).status().code() == Code::kCorrupt);
 }

@@ -122,16 +122,13 @@ TEST_CASE("with absent_as_zero, an empty range compares like one key with zeros 
   CHECK(holds(compare_value(Compare::Op::kEq, all(), "v")));
 }
 
-TEST_CASE("transactions that older members would misread need kEtcdLevel") {
+TEST_CASE("etcd's operations are valid, and those that keep a value are counted") {
   const Range after_longest = from(std::string(kKeyBytesMax + 1, 'k'));
-  for (const Op& op : {keep_value("k"), put("k", "", kOpKeepLease), get(all(), kOpTotal),
-                       nest(Txn()), get(after_longest)}) {
-    CHECK(validate_txn(txn({op})).ok());
-    CHECK(required_level(txn({}, {}, {op})) == kEtcdLevel);
-  }
-  const Compare c = compare_value(Compare::Op::kEq, all(), "");
-  CHECK(required_level(txn({absent_as_zero(c)}, {})) == kEtcdLevel);
-  CHECK(required_level(txn({c}, {put("k", "v")})) == kFeatureLevelMin);
+  const Txn all_kinds = txn(
+      {}, {keep_value("k"), put("l", "", kOpKeepLease), get(all(), kOpTotal), get(after_longest)},
+      {nest(txn({keep_value("k")}))});
+  CHECK(validate_txn(all_kinds).ok());
+  CHECK(count_copies(all_kinds) == 2);
 }
 
 }  // namespace kvstore::kv::test::txn_flags_test

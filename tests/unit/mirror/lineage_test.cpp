@@ -52,8 +52,6 @@ TEST_CASE("a step without a lineage has the old encodings, and invalidates the s
   const DemoteStep step{site.version(), some_peer(), site.state().epoch};
   CHECK_FALSE(fields_to_json<nlohmann::json>(step).contains("lineage"));
   CHECK_FALSE(needs_inputs(step, kLineageLevel - 1));
-  CHECK(required_level(command_of(step)) == kMirrorLevel);
-  CHECK(required_level(with_inputs(step)) == kLineageLevel);
 
   const auto record = [&] { return site.store.data().tables[kTableSystem].at("lineage"); };
   const std::string before = record();

@@ -1,9 +1,9 @@
-// Goal: durations, sizes, times, secrets and addresses are read as people write them, or refused.
+// Goal: durations, sizes, secrets and addresses are read as people write them, or refused.
 // Method: tables of inputs and results.  docs/reference/input-formats.md describes the forms.
+#include <kvstore/sdk/text/duration.hpp>
 #include <kvstore/sdk/text/host_port.hpp>
 #include <kvstore/sdk/text/secret.hpp>
 #include <kvstore/sdk/text/size.hpp>
-#include <kvstore/sdk/text/time.hpp>
 
 #include <doctest/doctest.h>
 
@@ -50,31 +50,6 @@ TEST_CASE("text: sizes") {
               {"", "GiB", "1G", "1k", "-1", "1.000", "1,000", "1e9", "1 ", "1GiB1", "16777216TiB",
                "18446744073709551616"});
   CHECK(!parse_size_bytes("1.001kB", 1000));
-}
-
-TEST_CASE("text: times") {
-  constexpr uint64_t kNoon = 1'772'366'400'000, kHour = 3'600'000;
-  check_table([](std::string_view text) { return parse_time_ms(text, kNoon); },
-              {{"2026-03-01T12:00:00Z", kNoon},
-               {"2026-03-01t12:00z", kNoon},
-               {"2026-03-01 12:00:00", kNoon},
-               {"2026-03-01 12:00:00 UTC", kNoon},
-               {"2026-03-01T13:00:00+0100", kNoon},
-               {"2026-03-01 13:00+01", kNoon},
-               {"2026-03-01 13:30:00 +01:30", kNoon},
-               {"2026-02-28T23:00:01.5-13:00", kNoon + 1500},
-               {"2026-03-01T12:00:00,0129999Z", kNoon + 12},
-               {"2026-03-01", kNoon - 12 * kHour},
-               {"2026-03-01Z", kNoon - 12 * kHour},
-               {"2000-02-29", 951'782'400'000},
-               {"2101-01-01", 4'133'980'800'000},
-               {"1969-12-31", 0},
-               {"7d", kNoon - 168 * kHour},
-               {"9999w", 0}},
-              {"", "1772366400", "2026-02-29", "2100-02-29", "2026-13-01", "2026-00-01",
-               "2026-04-31", "2026-3-01", "01.03.2026", "2026-03-01T", "2026-03-01T24:00Z",
-               "2026-03-01T12:00:00.Z", "2026-03-01T12:00Zx", "2026-03-01T12:00+1",
-               "2026-03-01 12:00 CET", "2026-03-01 12:00 PM", "2026-03-01 12:00 UTC+1"});
 }
 
 TEST_CASE("text: secrets") {

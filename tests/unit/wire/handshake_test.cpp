@@ -89,12 +89,12 @@ TEST_CASE("versions that do not overlap are INCOMPATIBLE and named") {
   Status s =
       decode_handshake(*encode_handshake(with_versions(kVersionMax + 1, kVersionMax + 3))).status();
   CHECK(s.code() == Code::kIncompatible);
-  CHECK(s.message() == "handshake: the peer has feature levels 21..23, this node has 3..20");
+  CHECK(s.message() == "handshake: the peer has feature levels 21..23, this node has 19..20");
   CHECK(decode_handshake(*encode_handshake(with_versions(0, 0))).status().code() ==
         Code::kIncompatible);
-  s = decode_handshake(*encode_handshake(with_versions(1, 1))).status();
+  s = decode_handshake(*encode_handshake(with_versions(13, 13))).status();
   CHECK(s.message().ends_with("stop all members, upgrade them, and start them again"));
-  CHECK(decode_handshake(*encode_handshake(with_versions(1, 7))).ok());
+  CHECK(decode_handshake(*encode_handshake(with_versions(13, 19))).ok());
   CHECK(decode_handshake(*encode_handshake(with_versions(2, 1))).status().code() == Code::kCorrupt);
 }
 
@@ -141,13 +141,13 @@ TEST_CASE("the zone is a field that older versions skip") {
 }
 
 TEST_CASE("trailing fields of a newer version are skipped") {
-  std::string bytes = forged(with_versions(3, 4), [](std::string& b) {
+  std::string bytes = forged(with_versions(19, 21), [](std::string& b) {
     b.pop_back();  // the empty extension
     Encoder(&b).bytes("something new");
   });
   auto decoded = decode_handshake(bytes);
   REQUIRE(decoded.ok());
-  CHECK(*decoded == with_versions(3, 4));
+  CHECK(*decoded == with_versions(19, 21));
 }
 
 TEST_CASE("handshake errors name the problem") {

@@ -290,22 +290,17 @@ TEST_CASE("the longest key with the largest inline value fits a snapshot") {
 
 TEST_CASE("a snapshot header survives the wire, damage is refused") {
   SnapshotHeader h = sample_header();
-  for (const uint8_t format : {uint8_t{1}, uint8_t{2}}) {
-    h.format = format;
-    std::string bytes = *encode_snapshot_header(h);
-    auto decoded = decode_snapshot_header(bytes);
-    REQUIRE_MESSAGE(decoded.ok(), decoded.status().to_string());
-    CHECK(decoded->format == format);
-    CHECK(decoded->term == h.term);
-    CHECK(decoded->from == h.from);
-    CHECK(decoded->cluster == h.cluster);
-    CHECK((decoded->meta.last == h.meta.last));
-    CHECK((decoded->meta.configuration ==
-           (format == 1 ? h.meta.configuration : raft::Configuration())));
-    CHECK(h.stream_configuration().empty() == (format == 1));
-    for (const std::string& bad : mutations(bytes))
-      CHECK(decode_snapshot_header(bad).status().code() == Code::kCorrupt);
-  }
+  h.feature_level = 19;
+  std::string bytes = encode_snapshot_header(h);
+  auto decoded = decode_snapshot_header(bytes);
+  REQUIRE_MESSAGE(decoded.ok(), decoded.status().to_string());
+  CHECK(decoded->feature_level == h.feature_level);
+  CHECK(decoded->term == h.term);
+  CHECK(decoded->from == h.from);
+  CHECK(decoded->cluster == h.cluster);
+  CHECK((decoded->meta.last == h.meta.last));
+  for (const std::string& bad : mutations(bytes))
+    CHECK(decode_snapshot_header(bad).status().code() == Code::kCorrupt);
 }
 
 TEST_CASE("the configuration comes once, at the beginning of the stream") {
@@ -317,8 +312,8 @@ TEST_CASE("the configuration comes once, at the beginning of the stream") {
     stream += piece;
     return Status();
   };
-  REQUIRE(write_snapshot(**view, append, h.stream_configuration()).ok());
-  const size_t frame = kFrameHeadBytes + h.stream_configuration().size();
+  REQUIRE(write_snapshot(**view, append, h.meta.configuration.encode()).ok());
+  const size_t frame = kFrameHeadBytes + h.meta.configuration.encode().size();
   for (const size_t piece : {size_t{1}, size_t{7}, stream.size()}) {
     SnapshotReader reader([](auto) { return Status(); });
     for (size_t at = 0; at < stream.size(); at += piece)
@@ -330,31 +325,29 @@ TEST_CASE("the configuration comes once, at the beginning of the stream") {
   }
   // Duplicate the configuration frame, with a valid checksum.
   std::string twice = stream.substr(0, kStreamStartBytes + frame);
-  const uint32_t first = chain_checksum(0, kConfigurationFrame, h.stream_configuration());
+  const uint32_t first = chain_checksum(0, kConfigurationFrame, h.meta.configuration.encode());
   Encoder e(&twice);
   e.u8(kConfigurationFrame);
-  e.u32(static_cast<uint32_t>(h.stream_configuration().size()));
-  e.u32(chain_checksum(first, kConfigurationFrame, h.stream_configuration()));
-  e.raw(h.stream_configuration());
+  e.u32(static_cast<uint32_t>(h.meta.configuration.encode().size()));
+  e.u32(chain_checksum(first, kConfigurationFrame, h.meta.configuration.encode()));
+  e.raw(h.meta.configuration.encode());
   CHECK(read(twice, twice.size()).status.message().find("not at the beginning") !=
         std::string::npos);
-  // A header that needs a configuration frame is rejected if the stream has none.
+  // A stream without a configuration frame is rejected.
   SnapshotReader bare([](auto) { return Status(); });
   REQUIRE(bare.feed(write({})).ok());
   REQUIRE(bare.finish().ok());
   CHECK(take_configuration(bare, &h).code() == Code::kCorrupt);
-  h.format = 1;
-  CHECK(take_configuration(bare, &h).ok());
 }
 
 TEST_CASE("an impossible snapshot header is refused with a specific error") {
   SnapshotHeader h = sample_header();
   h.from = 0;
-  CHECK(decode_snapshot_header(*encode_snapshot_header(h)).status().message() ==
+  CHECK(decode_snapshot_header(encode_snapshot_header(h)).status().message() ==
         "snapshot header: node id 0");
   h = sample_header();
   h.term = 7;
-  CHECK(decode_snapshot_header(*encode_snapshot_header(h)).status().message() ==
+  CHECK(decode_snapshot_header(encode_snapshot_header(h)).status().message() ==
         "snapshot header: its last entry's term is above the sender's");
 }
 

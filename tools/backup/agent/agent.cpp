@@ -152,7 +152,6 @@ class Agent {
   mirror::Cluster cluster_;
   client::Client& client_ = cluster_.client();
   std::optional<client::Client> home_;  // see AgentOptions::home
-  bool has_feed_ = false;
   uint64_t lease_ = 0;
   std::deque<uint64_t> own_leases_;  // the latest; a switch or a failover can bring one back
   uint64_t holder_lease_ = 0;        // of the agent for which this one stands by
@@ -192,8 +191,6 @@ Failure Agent::tick() {
     return failure;
   }
   monitor_.has_reached_cluster = true;
-  has_feed_ = role->feature_level >= kv::kMirrorLevel;
-  if (writers_) writers_->session->has_feed = has_feed_;
   // A failover can lose the last status, and a switch back can follow before the next tick.
   if (std::exchange(epoch_, role->epoch) < role->epoch) status_revision_ = 0;
   return role->is_primary() ? tick_on_primary(*current) : tick_on_standby(*current, *role);
@@ -404,7 +401,6 @@ client::Result<uint64_t> Agent::resume_revision(Session& session, const Catalog&
 
 Failure Agent::start_writers(const std::string& cluster) {
   auto session = std::make_unique<Session>(options_, monitor_, cluster);
-  session->has_feed = has_feed_;
   const Result<Contents> listed = read_contents_of(*session->destination, cluster);
   if (!listed) return fail_to_start(listed.status());
   Catalog catalog = listed->of(cluster);

@@ -278,7 +278,7 @@ Status Recorder::open_file() {
   Result<ScratchFile> scratch = ScratchFile::create();
   if (!scratch) return scratch.status();
   writer_ = std::make_unique<ChangeWriter>(std::move(*scratch), session_.cluster, first_,
-                                           session_.options.key, session_.has_feed);
+                                           session_.options.key);
   return Status();
 }
 
@@ -360,13 +360,11 @@ void Recorder::run_uploads() {
 
 Status Recorder::complete(const ClosedFile& closed) {
   ChangeWriter& writer = *closed.writer;
-  if (writer.with_rules()) {
-    // The file is closed, so this finds every event that precedes one of its revisions.
-    rule_reader_.read();
-    if (Status s = writer.add_rules(rule_reader_.rules()); !s.ok()) return s;
-  }
+  // The file is closed, so this finds every event that precedes one of its revisions.
+  rule_reader_.read();
+  if (Status s = writer.add_rules(rule_reader_.rules()); !s.ok()) return s;
   if (Status s = writer.finish(closed.file.last, closed.file.time_ms).status(); !s.ok()) return s;
-  if (writer.with_rules()) rule_reader_.rules().drop_before(closed.file.last);
+  rule_reader_.rules().drop_before(closed.file.last);
   session_.record_delay.end();
   return Status();
 }

@@ -10,7 +10,6 @@ constexpr std::chrono::seconds kRulesTimeout{5};
 
 void RuleReader::read() {
   constexpr const char* kAction = "record the changes of users, roles and namespaces";
-  if (!session_.has_feed) return;
   if (!cluster_) {
     auto client = session_.connect(server_++);
     if (!client) return session_.monitor.log_failure(kAction, client.error());

@@ -82,8 +82,7 @@ class Session {
   void set_base_events(std::optional<uint64_t> end) { base_events_ = end ? *end + 1 : 0; }
   // Returns true if no base continues into the changes that are being recorded.
   bool is_base_required() const {
-    return monitor.base_revision < required_revision_ ||
-           (has_feed && base_events_ <= required_events_);
+    return monitor.base_revision < required_revision_ || base_events_ <= required_events_;
   }
   // Returns true if files have been waiting for so long that another agent should take over.
   bool is_stalled() const {
@@ -98,7 +97,6 @@ class Session {
   Delay base_delay;
   RecentFiles recent_files;
   std::atomic<bool> has_recovered{false};  // a file was stored after a failure
-  std::atomic<bool> has_feed{false};       // the cluster has reached kv::kMirrorLevel
 
  private:
   Status store(const std::string& name, const ScratchFile& file, Delay* delay,

@@ -215,8 +215,7 @@ class Client {
   Result<KeyspaceList> list_keyspaces();
   // Deletes a keyspace with all its data, on all nodes.
   Result<ResponseInfo> delete_keyspace(const std::string& name);
-  // The same, but returns the code "not_empty" if it has keys or no leader.  Needs feature
-  // level 18.
+  // The same, but returns the code "not_empty" if it has keys or no leader.
   Result<ResponseInfo> delete_empty_keyspace(const std::string& name);
   // If `to` is empty, the cluster chooses a node.  If it is `from`, the replica is built again.
   Result<Moves> move_replica(const std::string& keyspace, const std::string& from,

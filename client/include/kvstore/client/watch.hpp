@@ -17,9 +17,8 @@ struct WatchOptions {
   // The first revision to deliver; 0 means new changes only.  If the revision does not exist yet,
   // the watch waits for it.
   uint64_t from_revision = 0;
-  bool with_prev = false;  // also deliver the previous item
-  bool with_origin =
-      false;  // also deliver the time and the user; needs a server with feature level 7
+  bool with_prev = false;    // also deliver the previous item
+  bool with_origin = false;  // also deliver the time and the user
   // How long to keep reconnecting after data was last received, at least 1 ms.  By default there is
   // no limit.  ClientOptions::timeout applies instead until a call of the client has succeeded.
   std::chrono::milliseconds reconnect_timeout = std::chrono::milliseconds::max();
