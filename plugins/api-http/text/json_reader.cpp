@@ -1,7 +1,9 @@
 #include "text/json_reader.hpp"
 
+#include <algorithm>
 #include <utility>
 
+#define BOOST_JSON_STACK_BUFFER_SIZE 16384
 #include <kvstore/sdk/text/secret.hpp>
 
 #include <boost/json/basic_parser_impl.hpp>
@@ -68,11 +70,17 @@ void JsonReader::read(std::string_view piece, bool is_last) {
     mark_bytes_ = ++offset_;
   }
   if (piece.empty() && !is_last) return;
+  // Boost overflows its buffer if a character that began in an earlier call precedes a long string.
+  constexpr size_t kSliceBytes = BOOST_JSON_STACK_BUFFER_SIZE - 4;
   boost::system::error_code error = boost::json::error::syntax;
-  if (mark_bytes_ == 0 || mark_bytes_ == mark.size()) {
-    const size_t taken = parser_->boost.write_some(!is_last, piece.data(), piece.size(), error);
+  while (mark_bytes_ == 0 || mark_bytes_ == mark.size()) {
+    const size_t bytes = std::min(piece.size(), kSliceBytes);
+    const bool has_more = !is_last || bytes < piece.size();
+    const size_t taken = parser_->boost.write_some(has_more, piece.data(), bytes, error);
     offset_ += taken;
-    if (!error && taken == piece.size()) return;
+    piece.remove_prefix(taken);
+    if (error || taken < bytes) break;
+    if (piece.empty()) return;
   }
   throw bad_request("the body is not valid JSON in UTF-8 (at byte " + std::to_string(offset_ + 1) +
                     "): " + (error ? error.message() : "text after its end"));

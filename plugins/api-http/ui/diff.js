@@ -10,10 +10,12 @@ const EDITS_MAX = 2000;
  * If there are too many, they become a single change.
  */
 export function diff(a, b) {
-  const parts = diffArrays(a, b, { maxEditLength: EDITS_MAX });
-  if (!parts) return [{ start: 0, end: a.length, lines: b }];
+  let [at, endA, endB] = [0, a.length, b.length];
+  while (at < endA && at < endB && a[at] === b[at]) at++;
+  while (endA > at && endB > at && a[endA - 1] === b[endB - 1]) endA--, endB--;
+  const parts = diffArrays(a.slice(at, endA), b.slice(at, endB), { maxEditLength: EDITS_MAX });
+  if (!parts) return [{ start: at, end: endA, lines: b.slice(at, endB) }];
   const changes = [];
-  let at = 0;
   for (const { added, removed, value } of parts) {
     if ((added || removed) && changes.at(-1)?.end !== at) {
       changes.push({ start: at, end: at, lines: [] });

@@ -165,6 +165,27 @@ TEST_CASE("bounds: a long key and a long field name") {
   check_parse("{\"" + std::string(1000, 'n') + "\":\"\",\"value\":\"\"}");
 }
 
+TEST_CASE("a character may be split anywhere before a long string") {
+  for (const std::string character :
+       {"\xC3\xA9", "\xF0\x9F\x98\x80", "\\u20ac", "\\ud83d\\ude00"}) {
+    for (size_t cut = 1; cut < character.size(); ++cut) {
+      const std::string start = R"({"text":")",
+                        text = start + character + std::string(100'000, 'a') + "\"}";
+      PutBodyParser parser(64);
+      std::string value;
+      parser.feed(text.substr(0, start.size() + cut), false, &value);
+      parser.feed(text.substr(start.size() + cut), true, &value);
+      CHECK((value == expected(text).value));
+    }
+  }
+  std::string mixed;
+  for (int i = 0; i < 50'000; ++i)
+    mixed += i % 7 == 0 ? "\\u20ac" : i % 3 == 0 ? "\xC3\xA9" : "\xF0\x9F\x98\x80";
+  const std::string text = R"({"text":")" + mixed + "\"}";
+  for (const size_t step : {text.size(), size_t{16'381}, size_t{65'536}})
+    CHECK((parse(text, step) == expected(text)));
+}
+
 void check_mutations(const std::string& valid) {
   std::mt19937 random(7);
   const std::string bytes = "{}[]\":,\\u0aZ= \n\x80\x01/+";
