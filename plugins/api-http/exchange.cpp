@@ -159,6 +159,10 @@ void Exchange::respond(Response response) {
   send(std::move(response));
 }
 
+Permit Exchange::reserve_response(uint64_t bytes) const {
+  return service_.reserve_bytes(bytes, admission_.client);
+}
+
 bool Exchange::begin_response(Response response) {
   check_active();
   service_.bound_response(request_, &admission_, &response);

@@ -50,6 +50,9 @@ class Exchange final : public api::Call {
   Task<> respond_with_page(kvs_call call, kvs_read_options options, bool has_cursor,
                            std::function<Response(const sdk::Reader&)> build);
   void respond(Response response);
+  // [any-thread] Charges a response that is built on another thread, where many can pile up before
+  // the event loop sends the first.  Release it before responding.  Throws ApiError(429).
+  Permit reserve_response(uint64_t bytes) const;
   // Counts `part` in the metrics as a request of this route. The request itself then does not
   // count.
   void count_part(std::string_view route, const Response& part);

@@ -61,7 +61,7 @@ def insist(node, method, path, body=None):
     def attempt():
         node.check_running()
         status, text = node.http(method, "/api/v1" + path, body, {"Content-Type": "application/json"} if method == "POST" else None)
-        assert status in (200, 201, 429, 503), (status, text)
+        assert status in (200, 201, 207, 429, 503), (status, text)
         return status < 300 and (method != "POST" or not json.loads(text).get("failed")) and text
     return wait_for(f"{method} {path}", attempt, 4 * TIMEOUT)
 

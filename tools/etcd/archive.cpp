@@ -24,12 +24,13 @@ Status cannot_unpack(Bytes cause) {
 }
 
 // Passes on what `read` puts into a buffer, until it returns 0 or less.
-Status unpack(uint64_t packed_bytes, FunctionRef<int64_t(char*)> read, tools::ByteSink sink) {
+Status unpack(FunctionRef<uint64_t()> bytes_max, FunctionRef<int64_t(char*)> read,
+              tools::ByteSink sink) {
   std::string piece(tools::kPieceBytes, '\0');
   uint64_t total = 0;
   for (int64_t bytes = 0; (bytes = read(piece.data())) > 0;) {
     total += static_cast<uint64_t>(bytes);
-    if (total > std::max(kUnpackedBytesFree, kUnpackRatioMax * packed_bytes)) {
+    if (total > std::max(kUnpackedBytesFree, bytes_max())) {
       return invalid(
           "it unpacks to more than 64 MiB and 200 times its size: if you trust it, unpack it "
           "first");
@@ -39,12 +40,15 @@ Status unpack(uint64_t packed_bytes, FunctionRef<int64_t(char*)> read, tools::By
   return Status();
 }
 
-Status read_gzip(int fd, uint64_t bytes, tools::ByteSink sink) {
+Status read_gzip(int fd, tools::ByteSink sink) {
   ::lseek(fd, 0, SEEK_SET);
   const std::unique_ptr<gzFile_s, decltype(&gzclose)> file(gzdopen(::dup(fd), "r"), gzclose);
   if (!file) return tools::file_error("cannot read the file");
   const auto read = [&](char* to) { return gzread(file.get(), to, tools::kPieceBytes); };
-  if (Status s = unpack(bytes, read, sink); !s.ok()) return s;
+  const auto bytes_max = [&] {
+    return kUnpackRatioMax * static_cast<uint64_t>(gzoffset(file.get()));
+  };
+  if (Status s = unpack(bytes_max, read, sink); !s.ok()) return s;
   int error = Z_OK;
   const Bytes message = gzerror(file.get(), &error);  // it begins with the descriptor
   return error == Z_OK ? Status() : cannot_unpack(message.substr(message.find(' ') + 1));
@@ -55,7 +59,12 @@ Status read_zip(zip_t* zip, uint64_t index, uint64_t bytes, tools::ByteSink sink
                                                                 zip_fclose);
   if (!file) return cannot_unpack(zip_strerror(zip));
   const auto read = [&](char* to) { return zip_fread(file.get(), to, tools::kPieceBytes); };
-  if (Status s = unpack(bytes, read, sink); !s.ok()) return s;
+  zip_stat_t entry{};
+  zip_stat_index(zip, index, 0, &entry);
+  const auto bytes_max = [&] {
+    return entry.size <= kUnpackRatioMax * std::min(bytes, entry.comp_size) ? entry.size : 0;
+  };
+  if (Status s = unpack(bytes_max, read, sink); !s.ok()) return s;
   const bool is_intact = zip_error_code_zip(zip_file_get_error(file.get())) == ZIP_ER_OK;
   return is_intact ? Status() : cannot_unpack(zip_file_strerror(file.get()));
 }
@@ -71,7 +80,7 @@ Result<std::vector<NamedFile>> open_archive(int fd, Bytes head) {
   const auto bytes = static_cast<uint64_t>(::lseek(fd, 0, SEEK_END));
   if (head.starts_with(kGzipMagic))
     return std::vector<NamedFile>{
-        {"", [=](tools::ByteSink sink) { return read_gzip(own->get(), bytes, sink); }}};
+        {"", [=](tools::ByteSink sink) { return read_gzip(own->get(), sink); }}};
   zip_t* opened =
       zip_open(fmt::format("/proc/self/fd/{}", own->get()).c_str(), ZIP_RDONLY, nullptr);
   if (opened == nullptr) return cannot_unpack("it has no directory");

@@ -78,8 +78,10 @@ Task<> handle_kv_get(Context& context, const Request& request, Exchange& exchang
   std::string tail;
   std::optional<ValuePieces> pieces;  // of a value that is not in its item
   Reader kept;
+  Permit reserved;
   const auto get = [&](Reader& reader) {
     const bool found = reader.get(plan.key, [&](const kvs_item& item) {
+      if (!conditional_response(plan, item)) reserved = exchange.reserve_response(item.value.len);
       response = item_response(plan, item, &tail);
       response.headers.add("ETag", etag_of(item.mod_revision));
       if (is_value_external(item) && response.status == 200)
@@ -91,6 +93,7 @@ Task<> handle_kv_get(Context& context, const Request& request, Exchange& exchang
     if (pieces) kept = std::move(reader);
   };
   co_await api::read(exchange, make_call(context, request, params), options, std::ref(get));
+  reserved.release();
   if (!pieces) {
     response.body.append(tail);
     co_return exchange.respond(std::move(response));
