@@ -165,7 +165,10 @@ TEST_CASE_FIXTURE(MemberFixture, "LevelRaiser: proposes once when every member i
 TEST_CASE_FIXTURE(MemberFixture,
                   "an old state is raised once before other commands, without asking") {
   lead();
-  report([](AppliedReport& applied) { applied.feature_level = kv::kFeatureLevelMin; });
+  report([](AppliedReport& applied) {
+    applied.feature_level = kv::kFeatureLevelMin;
+    applied.newest_time_ms = 1;  // the cluster is not new
+  });
   SUBCASE("by the raiser") {
     LevelRaiser(ctx, level, proposer, view).maybe_raise();
     CHECK(uncommitted() == 1);
