@@ -70,6 +70,9 @@ void Nemesis::upgrade(size_t i) {
   }
   supported = wire::kVersionMax;
   start(i);
+  // The leader must refuse a command of the new level while an old member remains.
+  if (const auto leader = cluster_->leader())
+    cluster_->propose(*leader, kv::RaiseLevel{wire::kVersionMax});
 }
 
 void Nemesis::act() {
