@@ -193,9 +193,9 @@ TEST_CASE("a large JSON body is validated like a small one") {
     return json::parse(answer.body)["error"]["message"].get<std::string>();
   };
   CHECK(put("{\"value\":\"" + big + "\",\"key\":\"other\"}").find("key: differs") == 0);
-  CHECK(put("{\"value\":\"" + big + "\"").find("ends too early") != std::string::npos);
+  CHECK(put("{\"value\":\"" + big + "\"").find("incomplete JSON") != std::string::npos);
   CHECK(put("{\"value\":\"" + big + "!\"}").find("base64") != std::string::npos);
-  CHECK(put("{\"value\":\"" + big + "\"} x").find("after the end") != std::string::npos);
+  CHECK(put("{\"value\":\"" + big + "\"} x").find("after its end") != std::string::npos);
   CHECK(put("{\"value\":\"" + big + "\", \"key\" : \"k\" }") == "");
   // A small value in a large JSON body is still a small value.
   CHECK(put("{\"value\":\"YQ==\"" + std::string(2 * kMiB, ' ') + "}") == "");

@@ -4,6 +4,7 @@
 // in every state that a request can wait in; clients that leave, stops, and the limits.
 #include <algorithm>
 #include <fstream>
+#include <future>
 
 #include <nlohmann/json.hpp>
 #include <sys/resource.h>
@@ -281,7 +282,12 @@ TEST_CASE("above max_body_bytes a large value gets 429 until other clients read 
   REQUIRE(refused.status == 429);
   CHECK(error_of(refused).find("max_body_bytes") != std::string::npos);
   CHECK(f.fetch("GET", "/api/v1/kv/small?raw=1").body == "s");
-  for (auto& client : readers) CHECK(client->receive().body.size() == 32u << 20);
+  // They read at once, because one that waits for a second while memory is short is disconnected.
+  std::vector<std::future<size_t>> sizes;
+  for (auto& client : readers)
+    sizes.push_back(
+        std::async(std::launch::async, [&client] { return client->receive().body.size(); }));
+  for (auto& size : sizes) CHECK(size.get() == 32u << 20);
   CHECK(f.fetch("GET", "/api/v1/kv/large?raw=1").status == 200);
 }
 
