@@ -390,7 +390,7 @@ inline constexpr uint64_t kNamespacePrefixBytesMax = 256;
 inline constexpr uint64_t kNamespaceScanKeysMax = 100'000;
 inline constexpr uint64_t kNamespaceScanBytesMax = 256 << 20;
 
-// Creates a namespace, replaces its quota, or removes it.  Needs kAuthLevel.  CONFLICT if a new one
+// Creates a namespace, replaces its quota, or removes it.  CONFLICT if a new one
 // would overlap another or exceed a limit above.  Unless it removes, the result has three
 // operations.  Their counts are: 1 if the namespace is new, its keys, and its bytes.
 struct NamespaceChange {
@@ -418,7 +418,7 @@ struct StoreQuota {
   uint64_t version = 0;
   uint64_t keys_max = 0;     // 0: no limit
   uint64_t bytes_max = 0;    // 0: no limit
-  bool stays_empty = false;  // an empty store accepts no key.  Needs kIsolationLevel
+  bool stays_empty = false;  // an empty store accepts no key
   bool operator==(const StoreQuota&) const = default;
 };
 
@@ -437,7 +437,7 @@ struct Alarm {
   auto operator<=>(const Alarm&) const = default;
 };
 
-// Raises or clears an alarm (records/alarms.hpp).  Needs kAlarmsLevel.  The result has `succeeded`
+// Raises or clears an alarm (records/alarms.hpp).  The result has `succeeded`
 // set if that is a change.
 struct AlarmChange {
   Alarm alarm;
