@@ -46,30 +46,6 @@ type writeResult struct {
 	Error   *wireError `json:"error"`
 }
 
-type sharedResponse struct{ Results []writeResult }
-
-// scan reads the usual response, in which all writes have succeeded, several times faster than
-// encoding/json. No string can contain its patterns, because the quotes in a string are escaped.
-func (r *sharedResponse) scan(body []byte) bool {
-	parts := bytes.Split(body, []byte(`{"status":200,`))[1:]
-	if len(parts) != cap(r.Results) || !bytes.HasSuffix(body, []byte("}]}\n")) {
-		return false
-	}
-	for _, part := range parts {
-		number := func(name string) (n int64) {
-			_, rest, _ := bytes.Cut(part, []byte(name))
-			for ; len(rest) > 0 && rest[0] >= '0' && rest[0] <= '9'; rest = rest[1:] {
-				n = 10*n + int64(rest[0]-'0')
-			}
-			return n
-		}
-		r.Results = append(r.Results, writeResult{Deleted: int(number(`,"deleted":`)), wireItem: wireItem{
-			CreateRevision: number(`,"create_revision":`), ModRevision: number(`,"mod_revision":`),
-			Version: number(`,"version":`), Lease: number(`,"lease":`), TTL: number(`,"ttl_ms":`)}})
-	}
-	return true
-}
-
 // allowSharing marks a put or a delete that has neither a condition nor the caller's idempotency key.
 func (c *call) allowSharing(key string, value []byte) {
 	if len(c.header) == 0 && c.hasRandomKey && len(key)+len(value) <= sharedBytesMax {
@@ -154,7 +130,7 @@ func (c *Client) sendGroup(g *group) {
 			shared.deadline = call.deadline
 		}
 	}
-	response := sharedResponse{make([]writeResult, 0, len(g.calls))}
+	var response struct{ Results []writeResult }
 	var failure *Error
 	g.failure = c.tryServers(context.Background(), shared, &response)
 	switch err := g.failure; {

@@ -23,7 +23,8 @@ const (
 )
 
 // transport is a pool of HTTP/1.1 connections. Unlike [http.Transport], it never repeats a request,
-// can drop the connections of one server, and works on the caller's goroutine.
+// can drop the connections of one server, and works on the caller's goroutine. With
+// [http.Transport], concurrent gets take more CPU time than with etcd's client.
 type transport struct {
 	dialer
 	idleMax  int // for each server
