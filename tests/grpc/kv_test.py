@@ -64,7 +64,7 @@ def test_key_size():
         equal(node.kv.Range(key=key, range_end=key + b"\0").count, 1)
 
 
-def test_a_key_above_a_lowered_limit_stays_readable():
+def test_a_key_above_a_lowered_limit_can_be_read_and_deleted():
     stored, absent = b"s" * 5000, b"a" * 5000
     with Cluster(settings={"limits.key_bytes_max": 5000, "auth.allow_plaintext": True}) as (node,):
         node.kv.Put(key=stored, value=b"v")
@@ -73,6 +73,7 @@ def test_a_key_above_a_lowered_limit_stays_readable():
         node.restart()
         page = node.kv.Range(key=b"s", range_end=b"t", limit=1)
         equal((page.count, page.more), (1, False))
+        equal(node.kv.Range(key=stored + b"\0", range_end=b"t").count, 0)
         node.etcdctl("user", "add", "root:secret")
         node.etcdctl("user", "add", "app:secret")
         node.etcdctl("user", "grant-role", "root", "root")
@@ -89,6 +90,8 @@ def test_a_key_above_a_lowered_limit_stays_readable():
                 node.kv.Range(key=key, count_only=True)
             with fails("PERMISSION_DENIED"):
                 node.kv.Txn(failure=[{"request_range": {"key": key}}])
+        node.use(authorization=basic("root", "secret"))
+        equal(node.kv.DeleteRange(key=stored).deleted, 1)
 
 
 def test_transaction_size():

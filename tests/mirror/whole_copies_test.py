@@ -54,7 +54,8 @@ def test_an_outdated_namesake_counts_as_missing():
         ok(west[0], "DELETE", "/keyspaces/orders")
         create(west[0], "orders")
         with Mirror(west, north):
-            wait_for("the report", lambda: status(north).get("missing"))
+            # The last report of the earlier mirror may also name it.
+            wait_for("the report", lambda: "another has its name" in status(north).get("missing", ""))
             assert "lacks the keyspace 'orders'" in mirror("status", None, north, code=1)
             assert "--without orders" in mirror("promote", None, north, "--yes", code=5)
 

@@ -26,18 +26,17 @@ std::string copy(const kvs_slice& s) {
   return std::string(plugin::to_bytes(s));
 }
 
-Status oversized_key(const std::string& key, const EngineLimits& limits) {
-  return invalid(
-      fmt::format("the key has {} bytes, the limit is {}", key.size(), limits.key_bytes_max));
+Status oversized_key(const std::string& key, uint64_t key_bytes_max) {
+  return invalid(fmt::format("the key has {} bytes, the limit is {}", key.size(), key_bytes_max));
 }
 
-Result<kv::Compare> compare_from_abi(const kvs_compare& c, const EngineLimits& limits) {
+Result<kv::Compare> compare_from_abi(const kvs_compare& c) {
   if (c.target < KVS_CMP_VALUE || c.target > KVS_CMP_LEASE)
     return unknown_value("kvs_compare.target", c.target);
   if (c.op < KVS_CMP_EQ || c.op > KVS_CMP_GT) return unknown_value("kvs_compare.op", c.op);
   if ((c.flags & ~uint32_t{KVS_CMP_ABSENT_AS_ZERO}) != 0)
     return unknown_flags("kvs_compare.flags", c.flags, KVS_CMP_ABSENT_AS_ZERO);
-  Result<kv::Range> range = range_from_abi(c.range, limits);
+  Result<kv::Range> range = range_from_abi(c.range);
   if (!range) return range.status();
   kv::Compare out;
   out.target = static_cast<kv::Compare::Target>(c.target);
@@ -51,7 +50,7 @@ Result<kv::Compare> compare_from_abi(const kvs_compare& c, const EngineLimits& l
 
 Result<kv::Op> op_from_abi(const kvs_op& op, const EngineLimits& limits) {
   if (op.kind == 0 || op.kind > kv::kOpKindMax) return unknown_value("kvs_op.kind", op.kind);
-  Result<kv::Range> range = range_from_abi(op.range, limits);
+  Result<kv::Range> range = range_from_abi(op.range);
   if (!range) return range.status();
   kv::Op out;
   out.kind = static_cast<kv::Op::Kind>(op.kind);
@@ -64,7 +63,8 @@ Result<kv::Op> op_from_abi(const kvs_op& op, const EngineLimits& limits) {
     if (out.range.kind != kv::Range::Kind::kKey) {
       return Status(Code::kInvalid, "a put needs a single key");
     }
-    if (out.range.key.size() > limits.key_bytes_max) return oversized_key(out.range.key, limits);
+    if (out.range.key.size() > limits.key_bytes_max)
+      return oversized_key(out.range.key, limits.key_bytes_max);
     if (op.value.len > kv::kPartBytes) {
       return Status(Code::kInvalid, "a value larger than 1 MiB must be sent as an upload");
     }
@@ -88,7 +88,7 @@ class TxnConverter {
     if (longest > ops_max)
       return invalid(fmt::format("{} operations in one branch, the limit is {}", longest, ops_max));
     for (uint32_t i = 0; i < txn.compare_count; ++i) {
-      Result<kv::Compare> compare = compare_from_abi(txn.compares[i], limits_);
+      Result<kv::Compare> compare = compare_from_abi(txn.compares[i]);
       if (!compare) return compare.status();
       if (Status s = charge(compare->range, compare->value); !s.ok()) return s;
       out->compares.push_back(std::move(*compare));
@@ -164,7 +164,7 @@ Result<kvs_call> optional_call_from_abi(const kvs_call* call) {
   return call_from_abi(call);
 }
 
-Result<kv::Range> range_from_abi(const kvs_range& range, const EngineLimits& limits) {
+Result<kv::Range> range_from_abi(const kvs_range& range, uint64_t key_bytes_max) {
   if (range.kind > KVS_RANGE_ALL) return unknown_value("kvs_range.kind", range.kind);
   kv::Range out;
   out.kind = static_cast<kv::Range::Kind>(range.kind);
@@ -172,11 +172,10 @@ Result<kv::Range> range_from_abi(const kvs_range& range, const EngineLimits& lim
   out.end = copy(range.end);
   if (out.kind == kv::Range::Kind::kKey) {
     if (out.key.empty()) return invalid("the key is empty");
-    if (out.key.size() > limits.key_bytes_max + 1) return oversized_key(out.key, limits);
-  } else if (out.key.size() > limits.key_bytes_max + 1 ||
-             out.end.size() > limits.key_bytes_max + 1) {
+    if (out.key.size() > key_bytes_max + 1) return oversized_key(out.key, key_bytes_max);
+  } else if (out.key.size() > key_bytes_max + 1 || out.end.size() > key_bytes_max + 1) {
     return Status(Code::kInvalid,
-                  fmt::format("a range bound has more than {} bytes", limits.key_bytes_max));
+                  fmt::format("a range bound has more than {} bytes", key_bytes_max));
   }
   return out;
 }

@@ -41,7 +41,9 @@ using AttachUpload = FunctionRef<Status(kvs_upload* upload, kv::Op* op)>;
 // `txn` must have the current size.
 // Calls `attach` for each operation with an upload, in the order of kv::for_each_op().
 Result<kv::Txn> txn_from_abi(const kvs_txn& txn, const EngineLimits& limits, AttachUpload attach);
-Result<kv::Range> range_from_abi(const kvs_range& range, const EngineLimits& limits);
+// A stored key may exceed the configured limit, which can be lowered, and which neither a restore
+// nor a mirror applies.  It must remain possible to read and delete it.
+Result<kv::Range> range_from_abi(const kvs_range& range, uint64_t key_bytes_max = kv::kKeyBytesMax);
 
 // The arrays of a kvs_result, borrowed from a CommandResult that must outlive it.
 class ResultArrays {

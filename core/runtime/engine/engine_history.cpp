@@ -27,7 +27,7 @@ Result<HistoryCall> HistoryCall::from_abi(const kvs_history_options* given,
                                           const EngineLimits& limits) {
   constexpr uint32_t kKnown = KVS_OP_PREV | KVS_OP_KEYS_ONLY;
   const Result<kvs_history_options> o = struct_from_abi(given, "kvs_history_options");
-  Result<kv::Range> range = o ? range_from_abi(o->range, limits) : o.status();
+  Result<kv::Range> range = o ? range_from_abi(o->range, limits.key_bytes_max) : o.status();
   if (!range) return range.status();
   if ((o->flags & ~kKnown) != 0)
     return unknown_flags("kvs_history_options.flags", o->flags, kKnown);

@@ -380,7 +380,7 @@ kvs_status engine_scan(kvs_reader* r, const kvs_range* range, uint32_t flags, ui
                        kvs_error* err) noexcept {
   constexpr uint32_t kKnown = KVS_OP_KEYS_ONLY | KVS_OP_REVERSE;
   if ((flags & ~kKnown) != 0) return plugin::fill_error(err, unknown_flags("scan", flags, kKnown));
-  Result<kv::Range> bounds = range_from_abi(*range, r->engine->limits());
+  Result<kv::Range> bounds = range_from_abi(*range);
   if (!bounds) return plugin::fill_error(err, bounds.status());
   const MeteredRead metered(r, "list", *bounds);
   std::lock_guard lock(r->mutex);
@@ -404,7 +404,7 @@ kvs_status engine_scan(kvs_reader* r, const kvs_range* range, uint32_t flags, ui
 
 kvs_status engine_count(kvs_reader* r, const kvs_range* range, uint64_t* out,
                         kvs_error* err) noexcept {
-  Result<kv::Range> rest = range_from_abi(*range, r->engine->limits());
+  Result<kv::Range> rest = range_from_abi(*range);
   if (!rest) return plugin::fill_error(err, rest.status());
   const MeteredRead metered(r, "count", *rest);
   uint64_t count = 0;

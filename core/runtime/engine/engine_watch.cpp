@@ -12,7 +12,7 @@ Result<kv::WatchOptions> options_from_abi(const kvs_watch_options& o, const Engi
   constexpr uint32_t kKnown =
       KVS_WATCH_PREV | KVS_WATCH_PROGRESS | KVS_WATCH_REPORT_COMPACTED | KVS_WATCH_ORIGIN;
   if ((o.flags & ~kKnown) != 0) return unknown_flags("kvs_watch_options.flags", o.flags, kKnown);
-  Result<kv::Range> range = range_from_abi(o.range, limits);
+  Result<kv::Range> range = range_from_abi(o.range, limits.key_bytes_max);
   if (!range) return range.status();
   if (Status s = kv::validate_range(*range); !s.ok()) return s;
   kv::WatchOptions out;

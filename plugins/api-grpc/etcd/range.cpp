@@ -92,10 +92,8 @@ uint64_t count_for_page(Call& call, const Reader& reader, const pb::RangeRequest
   CountCache& cache = call.keyspace().counts;
   CountCache::Range range{reader.revision(), request.key(), request.range_end()};
   const std::optional<uint64_t> known = cache.find(range);
-  // A key that was stored under a higher limit cannot be a bound.
-  const bool continues = request.sort_order() != pb::RangeRequest::DESCEND &&
-                         last_key.size() <= call.context().engine.limits().key_bytes_max;
-  if (!continues) return known ? *known : reader.count(to_engine_range(range.key, range.end));
+  if (request.sort_order() == pb::RangeRequest::DESCEND)
+    return known ? *known : reader.count(to_engine_range(range.key, range.end));
   range.key = last_key + '\0';
   const uint64_t rest =
       known ? *known - page_keys : reader.count(to_engine_range(range.key, range.end));
@@ -195,7 +193,7 @@ void read_range(Call& call, const Reader& reader, const pb::RangeRequest& reques
   count_range(call);
   const kvs_op op = to_op(request);
   if (request.count_only())
-    return response->set_count(static_cast<int64_t>(count_keys(call, reader, op.range)));
+    return response->set_count(static_cast<int64_t>(reader.count(op.range)));
   uint64_t count = 0;
   const uint64_t revision = reader.revision();
   const auto take = [&](const kvs_item& item) {

@@ -111,15 +111,14 @@ void select_steps(const Call& call, const Reader& reader, const pb::TxnRequest& 
 }
 
 // As in a transaction of the engine, the user must be allowed the parts that do not run, too.
-void check_all_ranges(const Call& call, const Reader& reader, const pb::TxnRequest& txn) {
-  for (const pb::Compare& compare : txn.compare())
-    check_readable(call, reader, to_compare(compare).range);
+void check_all_ranges(const Reader& reader, const pb::TxnRequest& txn) {
+  for (const pb::Compare& compare : txn.compare()) reader.check_readable(to_compare(compare).range);
   for (const auto* branch : {&txn.success(), &txn.failure()}) {
     for (const pb::RequestOp& op : *branch) {
       if (op.has_request_txn()) {
-        check_all_ranges(call, reader, op.request_txn());
+        check_all_ranges(reader, op.request_txn());
       } else {
-        check_readable(call, reader, to_op(op.request_range()).range);
+        reader.check_readable(to_op(op.request_range()).range);
       }
     }
   }
@@ -131,7 +130,7 @@ Task<> run_reading_txn(Call& call, uint32_t consistency, const pb::TxnRequest& r
   std::vector<TxnStep> steps;
   const bool may_be_denied = api::has_identity(engine_call(call));
   const auto fill = [&](Reader& reader) {
-    if (may_be_denied) check_all_ranges(call, reader, request);
+    if (may_be_denied) check_all_ranges(reader, request);
     revision = reader.revision();
     select_steps(call, reader, request, response, &steps);
     for (const TxnStep& step : steps) {

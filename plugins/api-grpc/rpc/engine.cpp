@@ -57,13 +57,6 @@ class NodeRefresh {
   Call& call_;
 };
 
-// The engine gets such a key, but refuses to scan or count it.  It may exist, because the limit can
-// be lowered, and neither a restore nor a mirror applies it.
-bool is_oversized_key(const Call& call, const kvs_range& range) {
-  return range.kind == KVS_RANGE_KEY &&
-         range.key.len > call.context().engine.limits().key_bytes_max;
-}
-
 }  // namespace
 
 kvs_call engine_call(Call& call) {
@@ -88,22 +81,11 @@ Task<> await_readable(Call& call, uint32_t consistency) {
                    [](const Reader&) {});
 }
 
-uint64_t count_keys(const Call& call, const Reader& reader, const kvs_range& range) {
-  if (!is_oversized_key(call, range)) return reader.count(range);
-  return reader.get(sdk::view(range.key), [](const kvs_item&) {}) ? 1 : 0;
-}
-
-void check_readable(const Call& call, const Reader& reader, const kvs_range& range) {
-  if (!is_oversized_key(call, range)) return reader.check_readable(range);
-  reader.get(sdk::view(range.key), [](const kvs_item&) {});
-}
-
 std::string scan_step(const Call& call, const Reader& reader, const kvs_range& range,
                       uint32_t flags, uint64_t limit,
                       const std::function<void(const kvs_item&)>& on_item,
                       const HasRoom& has_room) {
   const bool wants_values = (flags & KVS_OP_KEYS_ONLY) == 0;
-  const bool is_key = range.kind == KVS_RANGE_KEY, can_scan = !is_oversized_key(call, range);
   std::optional<kvs_item> large;  // ends the step, because a sink cannot use the reader
   std::string large_key, cursor;
   const auto take = [&](kvs_item item) {
@@ -115,8 +97,8 @@ std::string scan_step(const Call& call, const Reader& reader, const kvs_range& r
     return false;
   };
   // When room is short, a value may not be wanted.  Reading it would still count for a rate limit.
-  bool wants_value = is_key && wants_values;
-  if (wants_value && can_scan && has_room && !has_room(kScanStepBytes)) {
+  bool wants_value = range.kind == KVS_RANGE_KEY && wants_values;
+  if (wants_value && has_room && !has_room(kScanStepBytes)) {
     reader.scan(range, KVS_OP_KEYS_ONLY, 1, kScanStepBytes, [&](const kvs_item& item) {
       wants_value = has_room(item.value_bytes);
       if (!wants_value) on_item(item);
@@ -124,7 +106,7 @@ std::string scan_step(const Call& call, const Reader& reader, const kvs_range& r
     });
     if (!wants_value) return {};
   }
-  if (wants_value || !can_scan) {
+  if (wants_value) {
     reader.get(sdk::view(range.key), take);
   } else {
     cursor = reader.scan(range, flags, limit, std::min(kScanStepBytes, call.piece_bytes()), take);

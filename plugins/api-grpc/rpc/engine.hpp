@@ -28,9 +28,6 @@ Task<> read(Call& call, kvs_read_options options, api::OnReader fn,
             ReadCost cost = ReadCost::kSmall);
 // Waits until a read of this consistency would be possible.  No rate limit applies.
 Task<> await_readable(Call& call, uint32_t consistency);
-// Like the reader's methods, but a single key may exceed limits.key_bytes_max, as in scan_all().
-uint64_t count_keys(const Call& call, const Reader& reader, const kvs_range& range);
-void check_readable(const Call& call, const Reader& reader, const kvs_range& range);
 // Delivers at most `limit` items (0: all) with their whole values, large ones included.  `flags` is
 // a set of KVS_OP_KEYS_ONLY and KVS_OP_REVERSE.  `on_item` must not use the reader.  A long scan
 // throws if the call is no longer active.
