@@ -9,16 +9,17 @@ from .streams import Receiver
 _reserved_ports = []
 
 
-def free_port():
-    """Returns a port outside the ephemeral range that no other test will choose."""
+def free_port(count=1):
+    """Returns the first of `count` ports outside the ephemeral range that no other test will choose."""
     while True:
-        port = random.SystemRandom().randrange(12_000, 31_000)
-        with socket.socket() as probe, contextlib.suppress(OSError):
-            probe.bind(("127.0.0.1", port))
-            reservation = socket.socket(type=socket.SOCK_DGRAM)
-            reservation.bind(("127.0.0.1", port))
-            _reserved_ports.append(reservation)
-            return port
+        first = random.SystemRandom().randrange(12_000, 31_000)
+        with contextlib.suppress(OSError):
+            for port in range(first, first + count):
+                with socket.socket() as probe:
+                    probe.bind(("127.0.0.1", port))
+                _reserved_ports.append(reservation := socket.socket(type=socket.SOCK_DGRAM))
+                reservation.bind(("127.0.0.1", port))
+            return first
 
 
 def spawn(command, **arguments):

@@ -157,8 +157,8 @@ def test_causes_in_requests():
         client.fails("lease grant 1y", 2, "the units are")
         client.fails("namespace put a/ --bytes-max 1G", 2, "write GB or GiB")
         client.fails(f"member add n9 http://{address}", 5, "remove http://")
-        for path, body, cause in [("txn", b'{"then":[]}\0{', "a NUL byte"),
-                                  ("txn", b'{"then":[],}', "unexpected '}'"),
+        for path, body, cause in [("txn", b'{"then":[]}\0{', "(at byte 12): text after its end"),
+                                  ("txn", b'{"then":[],}', "(at byte 12): syntax error"),
                                   ("batch", "{}".encode("utf-16"), "not valid JSON"),
                                   ("leases", b'{"ttl":5}\0', "a NUL byte"),
                                   ("leases", b'{"ttl":"1H"}', "the units are")]:

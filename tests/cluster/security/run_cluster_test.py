@@ -9,7 +9,6 @@ import json
 import os
 import shutil
 import signal
-import socket
 import subprocess
 import tempfile
 import time
@@ -18,14 +17,6 @@ from pathlib import Path
 from harness import BUILD, CLIENT, ROOT, TIMEOUT, Program, equal, free_port, spawn, tls_context
 
 NODES = 2
-
-
-def free_ports():
-    """Returns the first of two consecutive free ports."""
-    while True:
-        port = free_port()
-        with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", port + 1)):
-            return port
 
 
 def command(folder, ports, *flags):
@@ -65,7 +56,7 @@ def run_cluster(folder, ports, *flags, stderr=None):
 
 
 def choose_ports():
-    return {f"--{kind}-port": free_ports() for kind in ("http", "raft", "grpc")}
+    return {f"--{kind}-port": free_port(NODES) for kind in ("http", "raft", "grpc")}
 
 
 def status_of(connection):
