@@ -274,7 +274,7 @@ struct FakeTable {
       const kvs_slice same = (flags & KVS_OP_REVERSE) != 0 ? range->end : range->key;
       return cursor(sctx, &same);
     }
-    const Result<kv::Range> bounds = runtime::range_from_abi(*range, kLimits);
+    const Result<kv::Range> bounds = runtime::range_from_abi(*range);
     if (!bounds) return plugin::fill_error(err, bounds.status());
     kvs_status sunk = KVS_OK;
     std::string after_younger;  // the cursor, if the scan stops at a newer key

@@ -122,7 +122,7 @@ std::string scan_step(const Call& call, const Reader& reader, const kvs_range& r
     large->value = sdk::slice(whole);
     on_item(*large);
   }
-  if (is_key) cursor.clear();
+  if (range.kind == KVS_RANGE_KEY) cursor.clear();
   return cursor;
 }
 
