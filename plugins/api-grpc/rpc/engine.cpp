@@ -86,6 +86,7 @@ std::string scan_step(const Call& call, const Reader& reader, const kvs_range& r
                       const std::function<void(const kvs_item&)>& on_item,
                       const HasRoom& has_room) {
   const bool wants_values = (flags & KVS_OP_KEYS_ONLY) == 0;
+  const bool is_key = range.kind == KVS_RANGE_KEY;
   std::optional<kvs_item> large;  // ends the step, because a sink cannot use the reader
   std::string large_key, cursor;
   const auto take = [&](kvs_item item) {
@@ -97,7 +98,7 @@ std::string scan_step(const Call& call, const Reader& reader, const kvs_range& r
     return false;
   };
   // When room is short, a value may not be wanted.  Reading it would still count for a rate limit.
-  bool wants_value = range.kind == KVS_RANGE_KEY && wants_values;
+  bool wants_value = is_key && wants_values;
   if (wants_value && has_room && !has_room(kScanStepBytes)) {
     reader.scan(range, KVS_OP_KEYS_ONLY, 1, kScanStepBytes, [&](const kvs_item& item) {
       wants_value = has_room(item.value_bytes);
@@ -122,7 +123,7 @@ std::string scan_step(const Call& call, const Reader& reader, const kvs_range& r
     large->value = sdk::slice(whole);
     on_item(*large);
   }
-  if (range.kind == KVS_RANGE_KEY) cursor.clear();
+  if (is_key) cursor.clear();
   return cursor;
 }
 
