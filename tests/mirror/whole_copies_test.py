@@ -106,6 +106,34 @@ def test_force_does_not_delete_later_what_it_has_spared():
         equal(keys(west, "jobs"), ["k", "only"])
 
 
+def test_force_ends_although_a_keyspace_cannot_be_created():
+    refused = []
+
+    def serve(link):
+        head, body = link.read_request()
+        if b"/mirror/keyspace" in head and b'"stuck"' in body:
+            refused.append(head)
+            error = b'{"error":{"code":"conflict","message":"no room","retryable":false,"committed":"no"}}'
+            link.client.sendall(b"HTTP/1.1 409 Conflict\r\nContent-Type: application/json\r\nConnection: close\r\n"
+                                b"Content-Length: %d\r\n\r\n%s" % (len(error), error))
+        else:
+            link.client.sendall(b"".join(link.exchange(head, body)))
+
+    with Cluster() as east, Cluster() as west, Cluster() as other:
+        create_with_key(east, "jobs")
+        put(east, "jobs", "only")
+        copy_all_once(east, west)
+        for name in "jobs", "stuck":
+            create(other[0], name)
+        with Relay(west[0].http_port, serve) as relay, Mirror(other, relay.address, "--force") as running:
+            running.await_log("cannot copy the keyspace")
+            for key in "abc":
+                put(other, "jobs", key)
+            before = len(refused)
+            wait_for("further looks at the catalog", lambda: len(refused) >= before + 2)
+        equal(keys(west, "jobs"), ["k", "only"])
+
+
 def test_force_does_not_replace_later_what_it_was_refused():
     with Cluster() as east, Cluster() as west:
         create_with_key(east, "jobs")

@@ -169,9 +169,9 @@ Failure ClusterMirror::follow(Site& source, Site& standby, Clock::time_point ask
   // A second mirror, which the standby refuses, must change nothing.
   const bool copies = is_possible && home_->has_claim();
   Failure failed = copies ? copy_catalog(source, standby, forces_catalog_, log_) : Failure();
+  if (failed && failed->code == "mirror_changed") return failed;  // it is repeated at once
   // A copy that --force has kept must stay, even once its namesake has had more writes.
-  if (copies && (!failed || failed->code == "own_keyspaces")) forces_catalog_ = false;
-  if (failed && failed->code == "mirror_changed") return failed;
+  if (copies) forces_catalog_ = false;
   const bool has_changed = standby.has_changed_catalog();
   if (Failure unread = has_changed ? standby.refresh() : Failure()) return unread;
   kv::Strings missing = missing_keyspaces(source, standby);
