@@ -32,7 +32,8 @@ Status unpack(FunctionRef<uint64_t()> bytes_max, FunctionRef<int64_t(char*)> rea
     total += static_cast<uint64_t>(bytes);
     if (total > std::max(kUnpackedBytesFree, bytes_max())) {
       return invalid(
-          "it unpacks to more than 64 MiB and 200 times its size: if you trust it, unpack it "
+          "a part of it unpacks to more than 64 MiB and 200 times its size: if you trust it, "
+          "unpack it "
           "first");
     }
     if (Status s = sink({piece.data(), static_cast<size_t>(bytes)}); !s.ok()) return s;
