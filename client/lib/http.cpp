@@ -128,11 +128,12 @@ enum class Download { kDone, kLost, kTimedOut, kTooLarge, kStopped };
 template <typename Read>
 Download receive_body(Read read, const ValueSink& sink, Deadline& deadline,
                       Clock::duration extension, uint64_t& total) {
-  std::string chunk(kChunkBytes, '\0');
+  // Most responses are small, and clearing the buffer would cost more than reading them.
+  const auto chunk = std::make_unique_for_overwrite<char[]>(kChunkBytes);
   for (total = 0; Clock::now() < deadline;) {
-    const size_t got = read(chunk.data(), chunk.size());
+    const size_t got = read(chunk.get(), kChunkBytes);
     if (got == 0) return Download::kDone;
-    if (!sink(total, std::string_view(chunk).substr(0, got))) return Download::kStopped;
+    if (!sink(total, std::string_view(chunk.get(), got))) return Download::kStopped;
     total += got;
     if (extension.count() > 0) deadline = std::max(deadline, Clock::now() + extension);
   }
