@@ -18,7 +18,7 @@ namespace {
 // Between two looks at the catalogs, and after one that has failed.
 constexpr std::chrono::milliseconds kCatalogPause{200}, kCatalogRetryPause{1000};
 // All keyspaces that have long been idle share one read of a feed in this time.
-constexpr std::chrono::milliseconds kIdleReadInterval{8}, kIdlePauseMax{1000};
+constexpr std::chrono::milliseconds kIdleReadInterval{16}, kIdlePauseMax{1000};
 constexpr std::chrono::milliseconds kSignalPause{100};
 
 // The check of RunOptions::starts_whole.
