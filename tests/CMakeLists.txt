@@ -21,10 +21,10 @@ foreach(group unit grouping datadriven conformance abi plugins node sim cluster 
 endforeach()
 include(checked_plugins.cmake)
 
-# kvs_python_tests(AREA FOLDER [ARGS pattern...] [PROPERTIES ...]): one CTest entry AREA.CASE for each
-# case that `run` finds in FOLDER.  See harness/README.md.
+# kvs_python_tests(AREA FOLDER [ARGS pattern...] [ALONE case...] [PROPERTIES ...]): one CTest entry
+# AREA.CASE for each case that `run` finds in FOLDER.  See harness/README.md.
 function(kvs_python_tests area folder)
-  cmake_parse_arguments(ARG "" "" "ARGS;PROPERTIES" ${ARGN})
+  cmake_parse_arguments(ARG "" "" "ARGS;ALONE;PROPERTIES" ${ARGN})
   add_executable(${area}_cases IMPORTED)
   set_target_properties(${area}_cases PROPERTIES IMPORTED_LOCATION ${CMAKE_SOURCE_DIR}/tests/run)
   set(environment KVS_BUILD=${CMAKE_BINARY_DIR})
@@ -32,13 +32,14 @@ function(kvs_python_tests area folder)
     list(APPEND environment KVS_SANITIZE=1)
   endif()
   kvs_discover_tests(${area} PROGRAM ${area}_cases ENV ${environment}
-    ARGS ${CMAKE_CURRENT_SOURCE_DIR}/${folder} ${ARG_ARGS}
+    ARGS ${CMAKE_CURRENT_SOURCE_DIR}/${folder} ${ARG_ARGS} ALONE ${ARG_ALONE}
     PROPERTIES LABELS ${area} TIMEOUT 900 SKIP_RETURN_CODE 77 ${ARG_PROPERTIES})
 endfunction()
 
 # COST starts long tests first.  See "Parallel runs" in README.md for PROCESSORS.
 if(TARGET kvstore-server)
-  kvs_python_tests(grpc grpc PROPERTIES COST 80)
+  # On a starved machine, the work pool adds threads, and the peak that this case checks is higher.
+  kvs_python_tests(grpc grpc ALONE hostile-unread-responses PROPERTIES COST 80)
   kvs_python_tests(security cluster/security PROPERTIES COST 80)
   kvs_python_tests(routes routes PROPERTIES COST 80)
   kvs_python_tests(cli cli PROPERTIES COST 80)
