@@ -1,4 +1,5 @@
 """Runs each linter on the new files of its language.  See README.md."""
+import hashlib
 import json
 import os
 import re
@@ -28,6 +29,7 @@ class Job:
     command: tools.Command
     cwd: Path
     variables: dict[str, str] = field(default_factory=dict)
+    stamp: Path | None = None  # exists if the same input has passed before
 
 
 def groups(files: Iterable[Path], key: Callable[[Path], Path]) -> dict[Path, list[Path]]:
@@ -65,12 +67,17 @@ class Linters:
     def c_and_cpp(self) -> Iterator[Job]:
         if not (files := self.with_suffix(*units.SOURCES, *units.HEADERS)):
             return
+        config = HERE / "clang-tidy.yml"
+        checker = tools.output_of(["clang-tidy-22", "--version"], HERE) + config.read_text()
+        stamps = tools.cache() / "clang-tidy" / hashlib.sha256(checker.encode()).hexdigest()
+        stamps.mkdir(parents=True, exist_ok=True)
         for number, (target, sources) in enumerate(units.plan(self.root, self.build, files).items()):
             # The static analyzer examines included sources only in a file with this name.
             unit = self.scratch / f"UnifiedSource{number}{target.suffix}"
             unit.write_text("".join(f'#include "{source}"\n' for source in sources))
-            yield Job("clang-tidy", ["clang-tidy-22", "--quiet", f"--config-file={HERE}/clang-tidy.yml",
-                                     unit, "--", *target.flags, "-fno-caret-diagnostics"], self.root)
+            yield Job("clang-tidy", ["clang-tidy-22", "--quiet", f"--config-file={config}",
+                                     unit, "--", *target.flags, "-fno-caret-diagnostics"], self.root,
+                      stamp=stamps / units.fingerprint(self.root, target, sources, files))
 
     def python(self) -> Iterator[Job]:
         if not (files := list(filter(is_python, self.files))):
@@ -110,6 +117,8 @@ class Linters:
 
     def findings(self, job: Job) -> str:
         """Runs a job and returns its findings in new files, or all its output if it broke."""
+        if job.stamp and job.stamp.exists():
+            return ""
         done = tools.run(job.command, job.cwd, **job.variables)
         output = done.stdout + done.stderr
         starts = list(FINDING.finditer(output))
@@ -117,8 +126,11 @@ class Linters:
         if done.returncode != 0 and (job.tool == "clang-tidy" or not starts):
             return output or f"exit status {done.returncode}\n"
         ends = [*(start.start() for start in starts), len(output)][1:]
-        return "".join(output[start.start():end] for start, end in zip(starts, ends, strict=True)
-                       if (file := (job.cwd / start[1]).resolve()) in self.files or not file.exists())
+        found = "".join(output[start.start():end] for start, end in zip(starts, ends, strict=True)
+                        if (file := (job.cwd / start[1]).resolve()) in self.files or not file.exists())
+        if job.stamp and not found:
+            job.stamp.touch()
+        return found
 
 
 def lint(root: Path, build: Path, base: str, paths: list[Path]) -> Iterator[tuple[str, str]]:

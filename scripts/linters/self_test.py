@@ -80,6 +80,8 @@ def lines(word):
 class SelfTest(unittest.TestCase):
     def setUp(self):
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="kvs lint "))).resolve()
+        cache = self.enterContext(tempfile.TemporaryDirectory(prefix="kvs lint cache "))
+        self.enterContext(mock.patch.dict(os.environ, XDG_CACHE_HOME=cache))
         self.git("init")
         self.write(OLD | {f"{name}.txt": lines(name) for name in "abcde"})
         self.base = self.commit()
@@ -129,6 +131,15 @@ class SelfTest(unittest.TestCase):
         self.move("src/old.cpp", "src/moved.cpp")
         self.configure()
         self.assertEqual(self.lint(), {tool: "" for _, _, tool, _ in PLANTED})
+
+    def test_a_unit_that_passed_is_parsed_again_after_its_header_changes(self):
+        self.write({"src/new.cpp": '#include "old.hpp"\ndouble half(Number a) { return 1.0 * (a / 2); }\n',
+                    "include/old.hpp": "using Number = double;\n"})
+        self.configure()
+        self.assertEqual(self.lint(), {"clang-tidy": ""})
+        self.write({"include/old.hpp": "using Number = int;\n"})
+        for _ in range(2):
+            self.assertIn("integer-division", self.lint()["clang-tidy"])
 
     def test_moved_files_stay_old(self):
         self.move("a.txt", "rewritten.txt")

@@ -27,6 +27,11 @@ class LintError(Exception):
     """The files could not be checked."""
 
 
+def cache() -> Path:
+    """Returns the directory that all clones share, like cache_dir in scripts/common.sh."""
+    return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "kvstore"
+
+
 def run(command: Command, cwd: Path, **variables: str) -> subprocess.CompletedProcess[str]:
     try:
         return subprocess.run(command, cwd=cwd, env=os.environ | variables, capture_output=True,

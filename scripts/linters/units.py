@@ -4,6 +4,7 @@ The build compiles each target as one unity file.  Parsing headers takes most of
 units here are also one for each target, but they have only the sources that are needed.
 """
 import functools
+import hashlib
 import json
 import os
 import re
@@ -43,13 +44,24 @@ def included_files(file: Path, folders: tuple[str, ...]) -> list[Path]:
 
 def reachable(source: Path, target: Target) -> set[Path]:
     """Returns the source and the files of this project that it includes, also indirectly."""
-    folders = tuple(flag[2:] for flag in target.flags if flag.startswith("-I"))
+    flags = "\n".join(target.flags)
+    folders = tuple(re.findall(r"^(?:-I|-isystem\n)(.+)", flags, re.M))
     seen, pending = set(), [source]
     while pending:
         if (file := pending.pop()) not in seen:
             seen.add(file)
             pending += included_files(file, folders)
     return seen
+
+
+def fingerprint(root: Path, target: Target, sources: list[Path], checked: list[Path]) -> str:
+    """Returns a hash of what decides a unit's findings.  It is the same in every clone."""
+    files = sorted(set().union(*(reachable(source, target) for source in sources)))
+    words = [*target.flags, *sources, *files, *sorted(set(files).intersection(checked))]
+    digest = hashlib.sha256("\n".join(map(str, words)).replace(str(root), "").encode())
+    for file in files:
+        digest.update(hashlib.sha256(file.read_bytes()).digest())
+    return digest.hexdigest()
 
 
 def built_sources(build: Path) -> Iterator[tuple[Path, Target]]:
