@@ -1,6 +1,7 @@
 // One keyspace of a site in `sim_test --lineage`: a real state machine, without Raft.
 #pragma once
 
+#include <array>
 #include <map>
 #include <memory>
 #include <optional>
@@ -27,12 +28,18 @@ class Store {
     restart();
   }
 
-  void restart() { machine_ = kv::StateMachine::open(&store_, kv::kFeatureLevelMax).value(); }
+  void restart() {
+    machine_ = kv::StateMachine::open(&store_, kv::kFeatureLevelMax).value();
+    sides_ = {};
+  }
   test::MemoryData data() const { return store_.data(); }
   MirrorSide side() {
-    return {kv::read_mirror_status(**store_.open_view(), 0, {.cluster_id = id_, .is_copy = is_copy})
-                .value(),
-            id_};
+    std::optional<MirrorSide>& known = sides_[is_copy];
+    if (!known) {
+      const kv::MirrorNode node{.cluster_id = id_, .is_copy = is_copy};
+      known = MirrorSide{kv::read_mirror_status(**store_.open_view(), 0, node).value(), id_};
+    }
+    return *known;
   }
   Result<kv::FeedPage> feed(const kv::FeedPosition& from) {
     return kv::serve_query(**store_.open_view(), kv::FeedQuery{from});
@@ -52,6 +59,7 @@ class Store {
                              encoded};
     std::vector<kv::CommandResult> results;
     KVS_ASSERT(machine_->apply({&entry, 1}, &results).ok());
+    sides_ = {};
     return results.front();
   }
   bool take(const kv::MirrorStep& step) {
@@ -93,6 +101,7 @@ class Store {
   World& world_;
   test::MemoryStore store_;
   std::unique_ptr<kv::StateMachine> machine_;
+  std::array<std::optional<MirrorSide>, 2> sides_;  // by `is_copy`, until the state changes
 };
 
 // The second schedule of each seed, with several keyspaces in each site.
