@@ -1,7 +1,12 @@
 #include "kv/records/version_hints.hpp"
 
+#include <atomic>
+#include <cstdlib>
+
 #define XXH_INLINE_ALL
 #include <xxhash.h>
+
+#include "base/assert.hpp"
 
 namespace kvstore::kv {
 namespace {
@@ -23,14 +28,25 @@ uint32_t hint_tag(uint64_t hash) {
 
 }  // namespace
 
+// Unlike a vector, calloc touches no page, so a node that overwrites few keys pays for few.
+VersionHints::VersionHints(size_t entries) : memory_(nullptr, std::free) {
+  const size_t count = entries / kBucketEntries;
+  size_t bytes = (count + 1) * sizeof(Bucket);
+  void* first = std::calloc(bytes, 1);
+  KVS_ASSERT(first != nullptr);
+  memory_.reset(first);
+  std::align(alignof(Bucket), count * sizeof(Bucket), first, bytes);
+  buckets_ = {static_cast<Bucket*>(first), count};
+}
+
 // Writers that meet in a bucket can lose an entry, which is harmless.
 void VersionHints::add(Bytes key, const Record& version) {
   const uint64_t hash = hash_version(hash_generation(key, version), version.version);
   Entry entry{static_cast<uint32_t>(version.mod_revision), version.change & kHintChangeMask,
               hint_tag(hash) & kHintTagMask};
-  for (std::atomic<Entry>& slot : buckets_[hash % buckets_.size()]) {
-    const Entry older = slot.load(std::memory_order_relaxed);
-    slot.store(entry, std::memory_order_relaxed);
+  for (Entry& slot : buckets_[hash % buckets_.size()]) {
+    const Entry older = std::atomic_ref(slot).load(std::memory_order_relaxed);
+    std::atomic_ref(slot).store(entry, std::memory_order_relaxed);
     entry = older;
   }
 }
@@ -40,8 +56,8 @@ std::optional<ChangePosition> VersionHints::find(Bytes key, const Record& newest
   const uint64_t generation = hash_generation(key, newest);
   const auto change_of = [&](uint64_t version) -> std::optional<ChangePosition> {
     const uint64_t hash = hash_version(generation, version);
-    for (const std::atomic<Entry>& slot : buckets_[hash % buckets_.size()]) {
-      const Entry entry = slot.load(std::memory_order_relaxed);
+    for (Entry& slot : buckets_[hash % buckets_.size()]) {
+      const Entry entry = std::atomic_ref(slot).load(std::memory_order_relaxed);
       if (entry.tag != hint_tag(hash)) continue;
       const uint32_t age = static_cast<uint32_t>(newest.mod_revision) - entry.revision;
       if (age >= newest.mod_revision - revision) break;

@@ -3,10 +3,10 @@
 #pragma once
 
 #include <array>
-#include <atomic>
 #include <cstdint>
+#include <memory>
 #include <optional>
-#include <vector>
+#include <span>
 
 #include "kv/records/record.hpp"
 
@@ -17,8 +17,8 @@ namespace kvstore::kv {
 // rejected transaction nor a new snapshot has to remove anything.  [any-thread]
 class VersionHints {
  public:
-  // The default takes 8 MiB.
-  explicit VersionHints(size_t entries = 1 << 20) : buckets_(entries / kBucketEntries) {}
+  // The default grows to 8 MiB.
+  explicit VersionHints(size_t entries = 1 << 20);
 
   void add(Bytes key, const Record& version);
   // Returns the oldest known change after `revision` among those that led to `newest`.
@@ -32,9 +32,10 @@ class VersionHints {
     uint32_t tag : 22;     // from the hash; 0: unused
   };
   // One cache line, newest first.
-  struct alignas(64) Bucket : std::array<std::atomic<Entry>, kBucketEntries> {};
+  struct alignas(64) Bucket : std::array<Entry, kBucketEntries> {};
 
-  std::vector<Bucket> buckets_;
+  std::unique_ptr<void, void (*)(void*)> memory_;
+  std::span<Bucket> buckets_;
 };
 
 }  // namespace kvstore::kv
