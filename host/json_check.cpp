@@ -206,9 +206,8 @@ Result<JsonSchema> JsonSchema::parse(std::string_view text) {
   schema.json_ = sdk::parse_json<Json>(text);
   if (!schema.json_.is_object()) return Status(Code::kInternal, "the schema is not a JSON object");
   try {
-    valijson::Schema parsed;
-    valijson::SchemaParser parser;
-    parser.populateSchema(Adapter(schema.json_), parsed);
+    schema.parsed_ = std::make_shared<valijson::Schema>();
+    valijson::SchemaParser().populateSchema(Adapter(schema.json_), *schema.parsed_);
   } catch (const std::exception& e) {
     return Status(Code::kInternal, std::string("the schema is not usable: ") + e.what());
   }
@@ -217,12 +216,9 @@ Result<JsonSchema> JsonSchema::parse(std::string_view text) {
 
 Status JsonSchema::check(const Json& value, const std::string& root) const {
   try {
-    valijson::Schema parsed;
-    valijson::SchemaParser parser;
-    parser.populateSchema(Adapter(json_), parsed);
     valijson::ValidationResults results;
     valijson::Validator validator;
-    if (validator.validate(parsed, Adapter(value), &results)) return Status();
+    if (validator.validate(*parsed_, Adapter(value), &results)) return Status();
     // The deepest error is the cause of the others.
     const valijson::ValidationResults::Error* worst = nullptr;
     for (const auto& error : results) {

@@ -1,12 +1,17 @@
 // JSON Schema validation with actionable errors.  Internal, because it includes nlohmann_json.
 #pragma once
 
+#include <memory>
 #include <string>
 #include <string_view>
 
 #include <nlohmann/json.hpp>
 
 #include "base/status.hpp"
+
+namespace valijson {
+class Schema;
+}
 
 namespace kvstore::host {
 
@@ -26,6 +31,7 @@ class JsonSchema {
 
  private:
   Json json_;
+  std::shared_ptr<valijson::Schema> parsed_;
 };
 
 // Parses JSON.  On a syntax error or a repeated key, returns kInvalid with the line and column.
