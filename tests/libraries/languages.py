@@ -38,7 +38,8 @@ def needs(*languages):
 def variables():
     """Returns what puts Go and the server on the PATH."""
     go = tools.go_toolchain()
-    return go | {"PATH": f"{BUILD}/bin:{go['PATH']}", "PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1"}
+    return go | {"PATH": f"{BUILD}/bin:{go['PATH']}", "PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "",
+                 "PYTHONPYCACHEPREFIX": str(BUILD.resolve() / "tests/pycache")}
 
 
 def run(folder, *command, **more):

@@ -13,6 +13,8 @@ import time
 from harness import BUILD, equal, wait_for
 from mirrors import ok, request, status
 
+PAUSE_SECONDS = 0.005  # clients that never wait would take the cores from the other tests
+
 
 @contextlib.contextmanager
 def in_background(*steps):
@@ -70,14 +72,14 @@ class Workload:
         # A standby is behind, so only the reads of a primary belong to the history.
         if role and (code not in (200, 404) or role.get("role") != "primary"
                      or self._request(node, "GET", "/mirror")[2].get("version") != role["version"]):
-            return
+            return time.sleep(PAUSE_SECONDS)
         if code < 300:
             step["version"] = body["mod_revision"]
         if code < 300 and not is_put:
             step |= {"exists": True, "value": base64.b64decode(body["value"]).decode()}
         failure = is_put and code >= 300 and ("not_done" if body["error"]["committed"] == "no" else "unknown")
         self.history.append(operation | {"outcome": failure or "ok"})
-        time.sleep(0.005)
+        time.sleep(PAUSE_SECONDS)
 
     def lock(self, number):
         """Its lease must outlive all switches."""
@@ -85,7 +87,7 @@ class Workload:
         code = self._on_primary("PUT", f"/kv/lock?lease={self.lease}", "",
                                 {"If-None-Match": "*", "Idempotency-Key": f"lock-{number}"})
         if code == 412:
-            return
+            return time.sleep(10 * PAUSE_SECONDS)
         assert code < 300 and self._holder.acquire(blocking=False), f"the lock is held twice: {code}"
         time.sleep(0.1)
         self.locks += 1
@@ -99,6 +101,7 @@ class Workload:
         for event in body.get("events", []):
             self.events.append(event)
             self._next_revision = event["revision"] + 1
+        time.sleep(10 * PAUSE_SECONDS)
 
     def check(self, primary):
         last = status(primary, self.keyspace)["head"]["revision"]
