@@ -179,76 +179,59 @@ Reader& reader_of(kvs_reader* r) {
   return *reinterpret_cast<Reader*>(r);
 }
 
-kvs_status read_revision(kvs_reader* r, uint64_t* revision, kvs_error* err) noexcept {
+// Calls the host's function of a reader, unless the plugin has violated the contract.
+template <auto kFunction>
+kvs_status use_reader(kvs_reader* r, const char* call, bool is_valid, kvs_error* err,
+                      auto... args) {
   Reader& reader = reader_of(r);
-  if (revision == nullptr || reader.user.busy()) {
-    return reader.api->contract.plugin_bug(err, "engine.read_revision",
+  if (!is_valid || reader.user.busy()) {
+    return reader.api->contract.plugin_bug(err, call,
                                            "with NULL arguments, or on two threads at once");
   }
   Exclusive::Scope exclusive(reader.user);
-  return host_of(*reader.api).read_revision(reader.inner, revision, err);
+  return (host_of(*reader.api).*kFunction)(reader.inner, args..., err);
+}
+
+kvs_status read_revision(kvs_reader* r, uint64_t* revision, kvs_error* err) noexcept {
+  return use_reader<&kvs_engine::read_revision>(r, "engine.read_revision", revision != nullptr, err,
+                                                revision);
 }
 
 kvs_status get(kvs_reader* r, const kvs_slice* key, kvs_item_sink sink, void* sctx,
                kvs_error* err) noexcept {
-  Reader& reader = reader_of(r);
-  if (!valid_slice(key) || sink == nullptr || reader.user.busy()) {
-    return reader.api->contract.plugin_bug(err, "engine.get",
-                                           "with NULL arguments, or on two threads at once");
-  }
-  Exclusive::Scope exclusive(reader.user);
-  return host_of(*reader.api).get(reader.inner, key, sink, sctx, err);
+  const bool is_valid = valid_slice(key) && sink != nullptr;
+  return use_reader<&kvs_engine::get>(r, "engine.get", is_valid, err, key, sink, sctx);
 }
 
 kvs_status scan(kvs_reader* r, const kvs_range* range, uint32_t flags, uint64_t limit,
                 uint64_t bytes_max, kvs_item_sink sink, void* sctx, kvs_slice_sink cursor,
                 kvs_error* err) noexcept {
-  Reader& reader = reader_of(r);
-  if (range == nullptr || !range_violation(*range).empty() || sink == nullptr ||
-      reader.user.busy()) {
-    return reader.api->contract.plugin_bug(err, "engine.scan",
-                                           "with NULL arguments, or on two threads at once");
-  }
-  Exclusive::Scope exclusive(reader.user);
-  return host_of(*reader.api)
-      .scan(reader.inner, range, flags, limit, bytes_max, sink, sctx, cursor, err);
+  const bool is_valid = range != nullptr && range_violation(*range).empty() && sink != nullptr;
+  return use_reader<&kvs_engine::scan>(r, "engine.scan", is_valid, err, range, flags, limit,
+                                       bytes_max, sink, sctx, cursor);
 }
 
 kvs_status count_keys(kvs_reader* r, const kvs_range* range, uint64_t* out,
                       kvs_error* err) noexcept {
-  Reader& reader = reader_of(r);
-  if (range == nullptr || !range_violation(*range).empty() || out == nullptr ||
-      reader.user.busy()) {
-    return reader.api->contract.plugin_bug(err, "engine.count",
-                                           "with NULL arguments, or on two threads at once");
-  }
-  Exclusive::Scope exclusive(reader.user);
-  return host_of(*reader.api).count(reader.inner, range, out, err);
+  const bool is_valid = range != nullptr && range_violation(*range).empty() && out != nullptr;
+  return use_reader<&kvs_engine::count>(r, "engine.count", is_valid, err, range, out);
 }
 
 kvs_status read_history(kvs_reader* r, const kvs_history_options* options, kvs_event_sink sink,
                         void* sctx, kvs_slice_sink cursor, uint64_t* oldest,
                         kvs_error* err) noexcept {
-  Reader& reader = reader_of(r);
-  if (options == nullptr || !KVS_COVERS(options, bytes_max) ||
-      !range_violation(options->range).empty() || !valid_slice(&options->cursor) ||
-      sink == nullptr || oldest == nullptr || reader.user.busy()) {
-    return reader.api->contract.plugin_bug(err, "engine.history",
-                                           "with NULL arguments, or on two threads at once");
-  }
-  Exclusive::Scope exclusive(reader.user);
-  return host_of(*reader.api).history(reader.inner, options, sink, sctx, cursor, oldest, err);
+  const bool is_valid = options != nullptr && KVS_COVERS(options, bytes_max) &&
+                        range_violation(options->range).empty() && valid_slice(&options->cursor) &&
+                        sink != nullptr && oldest != nullptr;
+  return use_reader<&kvs_engine::history>(r, "engine.history", is_valid, err, options, sink, sctx,
+                                          cursor, oldest);
 }
 
 kvs_status value_read(kvs_reader* r, const kvs_slice* key, uint64_t offset, uint64_t bytes,
                       kvs_slice_sink sink, void* sctx, kvs_error* err) noexcept {
-  Reader& reader = reader_of(r);
-  if (!valid_slice(key) || sink == nullptr || reader.user.busy()) {
-    return reader.api->contract.plugin_bug(err, "engine.value_read",
-                                           "with NULL arguments, or on two threads at once");
-  }
-  Exclusive::Scope exclusive(reader.user);
-  return host_of(*reader.api).value_read(reader.inner, key, offset, bytes, sink, sctx, err);
+  const bool is_valid = valid_slice(key) && sink != nullptr;
+  return use_reader<&kvs_engine::value_read>(r, "engine.value_read", is_valid, err, key, offset,
+                                             bytes, sink, sctx);
 }
 
 void read_close(kvs_reader* r) noexcept {
