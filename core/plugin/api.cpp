@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/assert.hpp"
+#include "plugin/call.hpp"
 #include "plugin/open.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
@@ -31,14 +32,13 @@ Result<Api> Api::open(const kvs_api_api* table, const kvs_host* host, const ApiO
   raw.config_json = to_slice(options.config_json);
   raw.engine = engine;
   raw.node_name = to_slice(options.node_name);
-  CallError error;
   kvs_api* api = nullptr;
   const Contract contract(host, instance.plugin, "api");
   const PluginCalls calls(host, instance.plugin, "api");
-  kvs_status status = CallLatency(calls, "open").measure([&] {
-    return open_instance(&table, host, raw, instance.checked, contract, &api, error.raw());
+  Status status = CallLatency(calls, "open").call([&](kvs_error* err) {
+    return open_instance(&table, host, raw, instance.checked, contract, &api, err);
   });
-  if (status != KVS_OK) return error.status(status, "api.open");
+  if (!status.ok()) return status;
   Api opened;
   opened.handle_.reset(
       new Handle{table, api, {calls, "start"}, {calls, "stop"}, {calls, "bound_address"}});
@@ -47,11 +47,9 @@ Result<Api> Api::open(const kvs_api_api* table, const kvs_host* host, const ApiO
 
 Status Api::start() {
   KVS_ASSERT(is_open() && !handle_->started);
-  CallError error;
-  kvs_status status =
-      handle_->start_latency.measure(handle_->table->start, handle_->api, error.raw());
-  handle_->started = status == KVS_OK;
-  return error.status(status, "api.start");
+  Status status = handle_->start_latency.call(handle_->table->start, handle_->api);
+  handle_->started = status.ok();
+  return status;
 }
 
 void Api::stop() {
@@ -67,11 +65,7 @@ void Api::Close::operator()(Handle* handle) const {
 
 Result<std::string> Api::bound_address() const {
   KVS_ASSERT(is_open());
-  std::string address;
-  kvs_status status = handle_->bound_address_latency.measure(handle_->table->bound_address,
-                                                             handle_->api, append_sink, &address);
-  if (status != KVS_OK) return CallError().status(status, "api.bound_address");
-  return address;
+  return handle_->bound_address_latency.text(handle_->table->bound_address, handle_->api);
 }
 
 }  // namespace kvstore::plugin

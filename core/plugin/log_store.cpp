@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/assert.hpp"
+#include "plugin/call.hpp"
 #include "plugin/open.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/status.hpp"
@@ -46,12 +47,11 @@ Result<LogStore> LogStore::open(const kvs_log_api* table, const kvs_host* host,
                                 const StorageOptions& options, const InstanceOptions& instance) {
   KVS_ASSERT(table != nullptr && host != nullptr);
   auto handle = std::make_unique<Handle>(table, host, instance.plugin);
-  CallError error;
-  kvs_status status = handle->open_latency.measure([&] {
+  Status status = handle->open_latency.call([&](kvs_error* err) {
     return open_storage(&handle->table, host, options, instance.checked, handle->contract,
-                        &handle->log, error.raw());
+                        &handle->log, err);
   });
-  if (status != KVS_OK) return error.status(status, "log.open");
+  if (!status.ok()) return status;
   LogStore store;
   store.handle_.reset(handle.release());
   return store;
@@ -74,28 +74,19 @@ Status LogStore::write(uint32_t flags, const kvs_hard_state& hard, uint64_t trun
   write.truncate_from = truncate_from;
   write.entries = entries.data();
   write.entry_count = entries.size();
-  CallError error;
-  kvs_status status =
-      handle_->write_latency.measure(handle_->table->write, handle_->log, &write, error.raw());
-  return error.status(status, "log.write");
+  return handle_->write_latency.call(handle_->table->write, handle_->log, &write);
 }
 
 Status LogStore::compact(kvs_log_id upto) {
   KVS_ASSERT(is_open());
   Exclusive::Scope exclusive(handle_->writer);
-  CallError error;
-  return error.status(
-      handle_->compact_latency.measure(handle_->table->compact, handle_->log, &upto, error.raw()),
-      "log.compact");
+  return handle_->compact_latency.call(handle_->table->compact, handle_->log, &upto);
 }
 
 Status LogStore::reset(kvs_log_id base) {
   KVS_ASSERT(is_open());
   Exclusive::Scope exclusive(handle_->writer);
-  CallError error;
-  return error.status(
-      handle_->reset_latency.measure(handle_->table->reset, handle_->log, &base, error.raw()),
-      "log.reset");
+  return handle_->reset_latency.call(handle_->table->reset, handle_->log, &base);
 }
 
 Result<kvs_log_state> LogStore::state() const {
@@ -117,20 +108,16 @@ Status LogStore::read(uint64_t first, uint64_t max_count, uint64_t max_bytes,
                       EntrySink sink) const {
   KVS_ASSERT(is_open());
   EntryCall call{sink, {}};
-  CallError error;
-  kvs_status status =
-      handle_->read_latency.measure(handle_->table->read, handle_->log, first, max_count, max_bytes,
-                                    deliver_entry, &call, error.raw());
-  return call.status.ok() ? error.status(status, "log.read") : call.status;
+  Status status = handle_->read_latency.call(handle_->table->read, handle_->log, first, max_count,
+                                             max_bytes, deliver_entry, &call);
+  return call.status.ok() ? status : call.status;
 }
 
 Result<uint64_t> LogStore::term(uint64_t index) const {
   KVS_ASSERT(is_open());
   uint64_t term = 0;
-  CallError error;
-  kvs_status status =
-      handle_->term_latency.measure(handle_->table->term, handle_->log, index, &term, error.raw());
-  if (status != KVS_OK) return error.status(status, "log.term");
+  Status status = handle_->term_latency.call(handle_->table->term, handle_->log, index, &term);
+  if (!status.ok()) return status;
   return term;
 }
 
@@ -156,11 +143,7 @@ bool LogStore::shares_syncs() const {
 
 Result<std::string> LogStore::stats() const {
   KVS_ASSERT(is_open());
-  std::string json;
-  kvs_status status =
-      handle_->stats_latency.measure(handle_->table->stats, handle_->log, append_sink, &json);
-  if (status != KVS_OK) return CallError().status(status, "log.stats");
-  return json;
+  return handle_->stats_latency.text(handle_->table->stats, handle_->log);
 }
 
 }  // namespace kvstore::plugin

@@ -1,11 +1,10 @@
-// C++ wrapper for the host's metrics, and the latency histogram of plugin calls.
+// C++ wrapper for the host's metrics.
 #pragma once
 
 #include <chrono>
 #include <cstdint>
 #include <limits>
 #include <string>
-#include <type_traits>
 
 #include <kvstore/abi/host.h>
 
@@ -54,48 +53,5 @@ class Metric {
 inline std::string plugin_labels(const std::string& plugin, const char* interface) {
   return "interface=\"" + std::string(interface) + "\",plugin=\"" + plugin + '"';
 }
-
-// The calls of one plugin instance.
-struct PluginCalls {
-  PluginCalls(const kvs_host* h, const std::string& plugin, const char* interface)
-      : host(h), labels(plugin_labels(plugin, interface)) {}
-
-  Metric seconds(const char* call) const {
-    return {host_metrics(host), KVS_METRIC_HISTOGRAM, "kvstore_plugin_call_seconds",
-            "Duration of plugin calls.", labels + ",call=\"" + call + '"'};
-  }
-
-  const kvs_host* host;
-  std::string labels;
-};
-
-// One series of kvstore_plugin_call_seconds, measured on the host's clock. [any-thread]
-class CallLatency {
- public:
-  CallLatency(const PluginCalls& calls, const char* call)
-      : host_(calls.host), seconds_(calls.seconds(call)) {}
-
-  // Returns function(args...) and records its duration.
-  template <typename Function, typename... Args>
-  auto measure(Function function, Args... args) const {
-    const uint64_t begin_ns = host_->now_ns(host_);
-    if constexpr (std::is_void_v<decltype(function(args...))>) {
-      function(args...);
-      record(begin_ns);
-    } else {
-      const kvs_status status = function(args...);
-      record(begin_ns);
-      return status;
-    }
-  }
-
- private:
-  void record(uint64_t begin_ns) const {
-    seconds_.observe(static_cast<double>(host_->now_ns(host_) - begin_ns) * 1e-9);
-  }
-
-  const kvs_host* host_;
-  Metric seconds_;
-};
 
 }  // namespace kvstore::plugin

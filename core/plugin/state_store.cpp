@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/assert.hpp"
+#include "plugin/call.hpp"
 #include "plugin/open.hpp"
 #include "plugin/slice.hpp"
 #include "plugin/state_features.hpp"
@@ -87,11 +88,9 @@ Status get_keys(StateHandle* handle, Get get, uint32_t table, std::span<const By
                 Deliver deliver, const Sink& sink) {
   handle->keys.clear();
   for (Bytes key : keys) handle->keys.push_back(to_slice(key));
-  CallError error;
-  kvs_status status = handle->get_many_latency.measure(
-      get, handle->state, table, handle->keys.data(), static_cast<uint32_t>(keys.size()), deliver,
-      const_cast<Sink*>(&sink), error.raw());
-  return error.status(status, "state.get_many");
+  return handle->get_many_latency.call(get, handle->state, table, handle->keys.data(),
+                                       static_cast<uint32_t>(keys.size()), deliver,
+                                       const_cast<Sink*>(&sink));
 }
 
 kvs_applied raw_applied(const kv::AppliedMark& mark) {
@@ -173,10 +172,7 @@ class StateCursor final : public kv::Cursor {
     position_ = count_ = 0;
     batch_pairs_ = prefetch_.pairs_min;
     kvs_slice raw = to_slice(key);
-    CallError error;
-    kvs_status status =
-        state_->iter_seek_latency.measure(state_->table->iter_seek, iter_, &raw, error.raw());
-    return error.status(status, "state.iter_seek");
+    return state_->iter_seek_latency.call(state_->table->iter_seek, iter_, &raw);
   }
 
  private:
@@ -194,20 +190,16 @@ class StateCursor final : public kv::Cursor {
 Result<kv::AppliedMark> StateView::applied() {
   kvs_log_id at{};
   std::string meta;
-  CallError error;
-  kvs_status status = state_->view_applied_latency.measure(state_->table->view_applied, view_, &at,
-                                                           append_sink, &meta, error.raw());
-  if (status != KVS_OK) return error.status(status, "state.view_applied");
+  Status status = state_->view_applied_latency.call(state_->table->view_applied, view_, &at,
+                                                    append_sink, &meta);
+  if (!status.ok()) return status;
   return kv::AppliedMark{at.term, at.index, std::move(meta)};
 }
 
 Status StateView::get(uint32_t table, Bytes key, const kv::GetSink& sink) {
   kvs_slice raw = to_slice(key);
-  CallError error;
-  kvs_status status =
-      state_->view_get_latency.measure(state_->table->view_get, view_, table, &raw, deliver_value,
-                                       const_cast<kv::GetSink*>(&sink), error.raw());
-  return error.status(status, "state.view_get");
+  return state_->view_get_latency.call(state_->table->view_get, view_, table, &raw, deliver_value,
+                                       const_cast<kv::GetSink*>(&sink));
 }
 
 Status StateView::scan(const kv::ScanOptions& options, const kv::ScanSink& sink) {
@@ -255,13 +247,8 @@ Result<kvs_iter*> StateView::open_iterator(const kv::ScanOptions& options) {
   raw.table = options.table;
   raw.lower = to_slice(options.lower);
   raw.upper = to_slice(options.upper);
-  kvs_iter* iter = nullptr;
-  CallError error;
-  kvs_status status =
-      state_->iter_open_latency.measure(state_->table->iter_open, view_, &raw, &iter, error.raw());
-  status = state_->contract.check_handle("iter_open", status, iter, error.raw());
-  if (status != KVS_OK) return error.status(status, "state.iter_open");
-  return iter;
+  return state_->iter_open_latency.open<kvs_iter>(state_->contract, state_->table->iter_open, view_,
+                                                  &raw);
 }
 
 }  // namespace
@@ -275,11 +262,8 @@ Restore::Restore(StateHandle* state, kvs_restore* restore)
 
 Status Restore::put(uint32_t table, std::span<const kvs_pair> pairs) {
   KVS_ASSERT(restore_ != nullptr);
-  CallError error;
-  return error.status(state_->restore_put_latency.measure(
-                          state_->table->restore_put, restore_.get(), table, pairs.data(),
-                          static_cast<uint32_t>(pairs.size()), error.raw()),
-                      "state.restore_put");
+  return state_->restore_put_latency.call(state_->table->restore_put, restore_.get(), table,
+                                          pairs.data(), static_cast<uint32_t>(pairs.size()));
 }
 
 Status Restore::put_all(const kv::PairSource& source) {
@@ -309,12 +293,11 @@ Status Restore::commit(const kv::AppliedMark& mark) {
   KVS_ASSERT(restore_ != nullptr);
   Exclusive::Scope exclusive(state_->writer);
   kvs_applied applied = raw_applied(mark);
-  CallError error;
-  kvs_status status = state_->restore_commit_latency.measure(
-      state_->table->restore_commit, restore_.release(), &applied, error.raw());
+  Status status = state_->restore_commit_latency.call(state_->table->restore_commit,
+                                                      restore_.release(), &applied);
   state_->has_restore = false;
   --state_->children;
-  return error.status(status, "state.restore_commit");
+  return status;
 }
 
 void Restore::Abort::operator()(kvs_restore* restore) const {
@@ -330,12 +313,11 @@ Result<StateStore> StateStore::open(const kvs_state_api* table, const kvs_host* 
                                     const InstanceOptions& instance) {
   KVS_ASSERT(table != nullptr && host != nullptr);
   auto handle = std::make_unique<StateHandle>(table, host, instance.plugin);
-  CallError error;
-  kvs_status status = handle->open_latency.measure([&] {
+  Status status = handle->open_latency.call([&](kvs_error* err) {
     return open_storage(&handle->table, host, options, instance.checked, handle->contract,
-                        &handle->state, error.raw());
+                        &handle->state, err);
   });
-  if (status != KVS_OK) return error.status(status, "state.open");
+  if (!status.ok()) return status;
   StateStore store;
   store.handle_.reset(handle.release());
   return store;
@@ -379,10 +361,7 @@ Status StateStore::write(std::span<const kv::WriteOp> ops, const kv::AppliedMark
   batch.ops = handle_->ops.data();
   batch.op_count = ops.size();
   batch.applied = &applied;
-  CallError error;
-  kvs_status status =
-      handle_->write_latency.measure(handle_->table->write, handle_->state, &batch, error.raw());
-  return error.status(status, "state.write");
+  return handle_->write_latency.call(handle_->table->write, handle_->state, &batch);
 }
 
 uint64_t StateStore::take_written_bytes() {
@@ -392,27 +371,20 @@ uint64_t StateStore::take_written_bytes() {
 Result<kvs_log_id> StateStore::sync() {
   KVS_ASSERT(is_open());
   kvs_log_id durable{};
-  CallError error;
-  kvs_status status =
-      handle_->sync_latency.measure(handle_->table->sync, handle_->state, &durable, error.raw());
-  if (status != KVS_OK) return error.status(status, "state.sync");
+  Status status = handle_->sync_latency.call(handle_->table->sync, handle_->state, &durable);
+  if (!status.ok()) return status;
   return durable;
 }
 
 Result<std::unique_ptr<kv::View>> StateStore::open_view() {
   KVS_ASSERT(is_open());
   for (int retries = 0;; ++retries) {
-    kvs_view* view = nullptr;
-    CallError error;
-    kvs_status status = handle_->view_open_latency.measure(handle_->table->view_open,
-                                                           handle_->state, &view, error.raw());
-    status = handle_->contract.check_handle("view_open", status, view, error.raw());
-    if (status == KVS_OK) {
-      return std::unique_ptr<kv::View>(std::make_unique<StateView>(handle_.get(), view));
-    }
+    const Result<kvs_view*> view = handle_->view_open_latency.open<kvs_view>(
+        handle_->contract, handle_->table->view_open, handle_->state);
+    if (view) return std::unique_ptr<kv::View>(std::make_unique<StateView>(handle_.get(), *view));
     const bool may_retry =
-        status == KVS_E_BUSY && retries < kViewRetriesMax && handle_->release_view;
-    if (!may_retry || !handle_->release_view()) return error.status(status, "state.view_open");
+        view.status().code() == Code::kBusy && retries < kViewRetriesMax && handle_->release_view;
+    if (!may_retry || !handle_->release_view()) return view.status();
   }
 }
 
@@ -432,14 +404,11 @@ Result<Restore> StateStore::restore() {
   KVS_ASSERT(is_open());
   if (handle_->has_restore.exchange(true))
     return Status(Code::kBusy, "another state is being staged");
-  kvs_restore* restore = nullptr;
-  CallError error;
-  kvs_status status = handle_->restore_begin_latency.measure(handle_->table->restore_begin,
-                                                             handle_->state, &restore, error.raw());
-  status = handle_->contract.check_handle("restore_begin", status, restore, error.raw());
-  if (status == KVS_OK) return Restore(handle_.get(), restore);
+  const Result<kvs_restore*> restore = handle_->restore_begin_latency.open<kvs_restore>(
+      handle_->contract, handle_->table->restore_begin, handle_->state);
+  if (restore) return Restore(handle_.get(), *restore);
   handle_->has_restore = false;
-  return error.status(status, "state.restore_begin");
+  return restore.status();
 }
 
 Status StateStore::replace_all(const kv::PairSource& pairs, const kv::AppliedMark& mark) {
@@ -481,11 +450,7 @@ uint64_t StateStore::disk_bytes_needed() const {
 
 Result<std::string> StateStore::stats() const {
   KVS_ASSERT(is_open());
-  std::string json;
-  kvs_status status =
-      handle_->stats_latency.measure(handle_->table->stats, handle_->state, append_sink, &json);
-  if (status != KVS_OK) return CallError().status(status, "state.stats");
-  return json;
+  return handle_->stats_latency.text(handle_->table->stats, handle_->state);
 }
 
 }  // namespace kvstore::plugin

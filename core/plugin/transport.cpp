@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "base/assert.hpp"
+#include "plugin/call.hpp"
 #include "plugin/extensible.hpp"
 #include "plugin/open.hpp"
 #include "plugin/slice.hpp"
@@ -125,20 +126,16 @@ TxStream::TxStream(TransportHandle* transport, kvs_tx_stream* stream)
 Status TxStream::write(Bytes chunk, uint32_t timeout_ms) {
   KVS_ASSERT(stream_ != nullptr);
   kvs_slice raw = to_slice(chunk);
-  CallError error;
-  return error.status(
-      transport_->stream_write_latency.measure(transport_->table->stream_write, stream_.get(), &raw,
-                                               timeout_ms, error.raw()),
-      "transport.stream_write");
+  return transport_->stream_write_latency.call(transport_->table->stream_write, stream_.get(), &raw,
+                                               timeout_ms);
 }
 
 Status TxStream::finish(uint32_t timeout_ms) {
   KVS_ASSERT(stream_ != nullptr);
-  CallError error;
-  kvs_status status = transport_->stream_finish_latency.measure(
-      transport_->table->stream_finish, stream_.release(), timeout_ms, error.raw());
+  Status status = transport_->stream_finish_latency.call(transport_->table->stream_finish,
+                                                         stream_.release(), timeout_ms);
   --transport_->streams;
-  return error.status(status, "transport.stream_finish");
+  return status;
 }
 
 void TxStream::Abort::operator()(kvs_tx_stream* stream) const {
@@ -165,12 +162,11 @@ Result<Transport> Transport::open(const kvs_transport_api* table, const kvs_host
   raw.message_bytes_max = options.message_bytes_max;
   raw.events = &handle->raw_events;
 
-  CallError error;
-  kvs_status status = handle->open_latency.measure([&] {
+  Status status = handle->open_latency.call([&](kvs_error* err) {
     return open_instance(&handle->table, host, raw, instance.checked, handle->contract,
-                         &handle->transport, error.raw());
+                         &handle->transport, err);
   });
-  if (status != KVS_OK) return error.status(status, "transport.open");
+  if (!status.ok()) return status;
   Transport transport;
   transport.handle_.reset(handle.release());
   return transport;
@@ -178,11 +174,9 @@ Result<Transport> Transport::open(const kvs_transport_api* table, const kvs_host
 
 Status Transport::start() {
   KVS_ASSERT(is_open() && !handle_->started);
-  CallError error;
-  kvs_status status =
-      handle_->start_latency.measure(handle_->table->start, handle_->transport, error.raw());
-  handle_->started = status == KVS_OK;
-  return error.status(status, "transport.start");
+  Status status = handle_->start_latency.call(handle_->table->start, handle_->transport);
+  handle_->started = status.ok();
+  return status;
 }
 
 void Transport::stop() {
@@ -212,20 +206,12 @@ Status Transport::set_handshake(Bytes handshake) {
 
 Result<std::string> Transport::bound_address() const {
   KVS_ASSERT(is_open());
-  std::string address;
-  kvs_status status = handle_->bound_address_latency.measure(
-      handle_->table->bound_address, handle_->transport, append_sink, &address);
-  if (status != KVS_OK) return CallError().status(status, "transport.bound_address");
-  return address;
+  return handle_->bound_address_latency.text(handle_->table->bound_address, handle_->transport);
 }
 
 Result<std::string> Transport::stats() const {
   KVS_ASSERT(is_open());
-  std::string json;
-  kvs_status status =
-      handle_->stats_latency.measure(handle_->table->stats, handle_->transport, append_sink, &json);
-  if (status != KVS_OK) return CallError().status(status, "transport.stats");
-  return json;
+  return handle_->stats_latency.text(handle_->table->stats, handle_->transport);
 }
 
 Status Transport::peer_set(kvs_node_id id, Bytes address) {
@@ -234,18 +220,12 @@ Status Transport::peer_set(kvs_node_id id, Bytes address) {
   peer.struct_size = sizeof peer;
   peer.id = id;
   peer.address = to_slice(address);
-  CallError error;
-  return error.status(handle_->peer_set_latency.measure(handle_->table->peer_set,
-                                                        handle_->transport, &peer, error.raw()),
-                      "transport.peer_set");
+  return handle_->peer_set_latency.call(handle_->table->peer_set, handle_->transport, &peer);
 }
 
 Status Transport::peer_remove(kvs_node_id id) {
   KVS_ASSERT(is_open() && id != 0);
-  CallError error;
-  return error.status(handle_->peer_remove_latency.measure(handle_->table->peer_remove,
-                                                           handle_->transport, id, error.raw()),
-                      "transport.peer_remove");
+  return handle_->peer_remove_latency.call(handle_->table->peer_remove, handle_->transport, id);
 }
 
 Status Transport::send(kvs_node_id to, uint32_t lane, std::vector<TxMessage> messages,
@@ -262,27 +242,23 @@ Status Transport::send(kvs_node_id to, uint32_t lane, std::vector<TxMessage> mes
     raw.push_back(
         {owner->slices.data(), static_cast<uint32_t>(owner->slices.size()), 0, owner, release_tx});
   }
-  CallError error;
-  kvs_status status =
-      handle_->send_latency.measure(handle_->table->send, handle_->transport, to, lane, raw.data(),
-                                    static_cast<uint32_t>(raw.size()), accepted, error.raw());
+  Status status =
+      handle_->send_latency.call(handle_->table->send, handle_->transport, to, lane, raw.data(),
+                                 static_cast<uint32_t>(raw.size()), accepted);
   KVS_ASSERT(*accepted <= raw.size());
   for (size_t i = *accepted; i < raw.size(); ++i) release_tx(raw[i].owner);
-  return error.status(status, "transport.send");
+  return status;
 }
 
 Result<TxStream> Transport::stream_open(kvs_node_id to, Bytes header, uint64_t total_bytes,
                                         uint32_t timeout_ms) {
   KVS_ASSERT(is_open() && to != 0);
   kvs_slice raw = to_slice(header);
-  kvs_tx_stream* stream = nullptr;
-  CallError error;
-  kvs_status status =
-      handle_->stream_open_latency.measure(handle_->table->stream_open, handle_->transport, to,
-                                           &raw, total_bytes, timeout_ms, &stream, error.raw());
-  status = handle_->contract.check_handle("stream_open", status, stream, error.raw());
-  if (status != KVS_OK) return error.status(status, "transport.stream_open");
-  return TxStream(handle_.get(), stream);
+  const Result<kvs_tx_stream*> stream = handle_->stream_open_latency.open<kvs_tx_stream>(
+      handle_->contract, handle_->table->stream_open, handle_->transport, to, &raw, total_bytes,
+      timeout_ms);
+  if (!stream) return stream.status();
+  return TxStream(handle_.get(), *stream);
 }
 
 }  // namespace kvstore::plugin
