@@ -18,10 +18,6 @@ constexpr uint32_t kOpFlags = [] {
   return all;
 }();
 
-Status unknown_value(const char* field, uint32_t value) {
-  return {Code::kUnsupported, fmt::format("{}: unknown value {}", field, value)};
-}
-
 std::string copy(const kvs_slice& s) {
   return std::string(plugin::to_bytes(s));
 }
@@ -147,6 +143,10 @@ class TxnConverter {
 };
 
 }  // namespace
+
+Status unknown_value(const char* field, uint32_t value) {
+  return {Code::kUnsupported, fmt::format("{}: unknown value {}", field, value)};
+}
 
 Status unknown_flags(const char* field, uint32_t flags, uint32_t known) {
   return {Code::kUnsupported, fmt::format("{}: unsupported flags {:#x}", field, flags & ~known)};

@@ -27,6 +27,7 @@ Result<T> struct_from_abi(const T* s, const char* name) {
 
 // Returns UNSUPPORTED for the bits of `flags` that are not in `known`. `field` is for the message.
 Status unknown_flags(const char* field, uint32_t flags, uint32_t known);
+Status unknown_value(const char* field, uint32_t value);
 
 // The checks of every function that takes a kvs_call; see "Calls" in VERBS.md.
 Result<kvs_call> call_from_abi(const kvs_call* call);

@@ -330,11 +330,8 @@ kvs_status engine_read_open(void* ctx, const kvs_call* call, const kvs_read_opti
   if (!c) return plugin::fill_error(err, c.status());
   const Result<kvs_read_options> o = struct_from_abi(options, "kvs_read_options");
   if (!o) return plugin::fill_error(err, o.status());
-  if (o->consistency > KVS_READ_STALE) {
-    return plugin::fill_error(
-        err, Status(Code::kUnsupported,
-                    fmt::format("kvs_read_options.consistency: unknown value {}", o->consistency)));
-  }
+  if (o->consistency > KVS_READ_STALE)
+    return plugin::fill_error(err, unknown_value("kvs_read_options.consistency", o->consistency));
   ReadRequest request{frontend,
                       frontend->audit(*c, AuditAction::kRead),
                       frontend->meter(*c, "read", RequestMeter::Kind::kLimited),
