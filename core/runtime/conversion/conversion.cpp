@@ -27,23 +27,6 @@ constexpr uint64_t kSpaceCheckBytes = 1 << 20;
 // Plugins wait while the disk is full, so a conversion must stop before that.
 constexpr uint64_t kSpareBytesMin = 128 << 20;
 
-// One store, and the lock of its folder.
-template <typename Store>
-struct SingleStore {
-  Status open(const ReplicaOptions& options, const KeyringFile& keys, bool creates) {
-    if constexpr (std::is_same_v<Store, plugin::LogStore>) {
-      if (Status s = folder.claim_log(options, creates); !s.ok()) return s;
-      return folder.open_log(options, keys, &store);
-    } else {
-      if (Status s = folder.claim_state(options, creates); !s.ok()) return s;
-      return folder.open_state(options, keys, &store);
-    }
-  }
-
-  StoreOpener folder;
-  Store store;
-};
-
 dev_t device_of(const std::string& path) {
   struct stat info {};
   return ::stat(path.c_str(), &info) == 0 ? info.st_dev : 0;

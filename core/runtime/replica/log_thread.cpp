@@ -29,13 +29,9 @@ void LogThread::read_entries(const raft::LoadRequest& request) {
   raft::EntriesLoaded loaded;
   loaded.peer = request.peer;
   loaded.first = request.first;
-  Status status = store_->read(request.first.value, request.last - request.first + 1,
-                               request.bytes_max, [&](const kvs_entry& e) {
-                                 Result<raft::Entry> entry = entry_from_abi(e);
-                                 if (!entry) return entry.status();
-                                 loaded.entries.push_back(std::move(*entry));
-                                 return Status();
-                               });
+  Status status =
+      runtime::read_entries(*store_, request.first.value, request.last - request.first + 1,
+                            &loaded.entries, request.bytes_max);
   // Entries for a peer may be applied already.  They are then dropped, and it gets a snapshot.
   if (kv::is_damage(status) && request.peer) {
     callbacks_.on_failed_read(status);

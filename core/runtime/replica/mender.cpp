@@ -13,7 +13,6 @@
 #include "base/log.hpp"
 #include "kv/commands/command_codec.hpp"
 #include "runtime/disk/disk_monitor.hpp"
-#include "runtime/stores/stopped_replica.hpp"
 #include "runtime/stores/stored_log.hpp"
 
 namespace kvstore::node::runtime {

@@ -25,12 +25,6 @@ bool is_store_damage(const Status& status) {
   return is_damaged_store(status) || status.code() == Code::kIo;
 }
 
-template <typename Store>
-struct OpenStore {
-  StoreOpener folder;
-  Store store;
-};
-
 class ReplicaSalvage {
  public:
   ReplicaSalvage(const SalvagedReplica& replica, const KeyringFile& keys, seal::KeyPtr key,
@@ -61,9 +55,8 @@ class ReplicaSalvage {
   // ---- The log
 
   Status open_log() {
-    OpenStore<plugin::LogStore>& log = log_.emplace();
-    Status status = log.folder.claim_log(options(), /*may_create=*/false);
-    if (status.ok()) status = log.folder.open_log(options(), keys_, &log.store);
+    SingleStore<plugin::LogStore>& log = log_.emplace();
+    Status status = log.open(options(), keys_, /*creates=*/false);
     if (is_store_damage(status)) return open_damaged_log(status);
     if (!status.ok() || replica_.journal == nullptr) return status;
     SharedLog journal;
@@ -80,7 +73,7 @@ class ReplicaSalvage {
   Status open_damaged_log(const Status& why) {
     log_damage_ = why;
     is_log_whole_ = false;
-    OpenStore<plugin::LogStore>& log = log_.emplace();
+    SingleStore<plugin::LogStore>& log = log_.emplace();
     const Status status = log.folder.open_damaged(options(), keys_, &log.store);
     if (!status.ok()) log_.reset();
     return is_store_damage(status) ? Status() : status;
@@ -109,9 +102,8 @@ class ReplicaSalvage {
   // ---- The state
 
   Status save_own_state() {
-    OpenStore<plugin::StateStore> own;
-    Status status = own.folder.claim_state(options(), /*may_create=*/false);
-    if (status.ok()) status = own.folder.open_state(options(), keys_, &own.store);
+    SingleStore<plugin::StateStore> own;
+    Status status = own.open(options(), keys_, /*creates=*/false);
     if (status.ok()) status = apply_log(&own.store);
     return status.ok() ? write_file(&own.store) : status;
   }
@@ -119,17 +111,16 @@ class ReplicaSalvage {
   Status save_new_state() {
     ReplicaOptions scratch = options();
     scratch.data_dir = replica_.scratch + "/rebuilt";
-    OpenStore<plugin::StateStore> fresh;
+    SingleStore<plugin::StateStore> fresh;
     Status status = remove_folder(scratch.data_dir);
-    if (status.ok()) status = fresh.folder.claim_state(scratch, /*may_create=*/true);
-    if (status.ok()) status = fresh.folder.open_state(scratch, keys_, &fresh.store);
+    if (status.ok()) status = fresh.open(scratch, keys_, /*creates=*/true);
     if (status.ok() && !has_whole_history()) status = copy_intact_pairs(&fresh.store);
     if (status.ok()) status = apply_log(&fresh.store);
     return status.ok() ? write_file(&fresh.store) : status;
   }
 
   Status copy_intact_pairs(plugin::StateStore* to) {
-    OpenStore<plugin::StateStore> damaged;
+    SingleStore<plugin::StateStore> damaged;
     if (Status s = damaged.folder.open_damaged(options(), keys_, &damaged.store); !s.ok()) return s;
     const Result<std::unique_ptr<kv::View>> view = damaged.store.open_view();
     if (!view) return view.status();
@@ -194,9 +185,9 @@ class ReplicaSalvage {
   const KeyringFile& keys_;
   const seal::KeyPtr key_;
   const std::string file_;
-  std::optional<OpenStore<plugin::LogStore>> log_;  // none: nothing of it can be read
-  bool is_log_whole_ = true;                        // it was opened in the ordinary way
-  Status log_damage_;                               // why the newest writes may be missing
+  std::optional<SingleStore<plugin::LogStore>> log_;  // none: nothing of it can be read
+  bool is_log_whole_ = true;                          // it was opened in the ordinary way
+  Status log_damage_;                                 // why the newest writes may be missing
   bool has_output_failed_ = false;
   uint64_t revision_ = 0;  // of the file
   Losses losses_;

@@ -57,9 +57,7 @@ Result<raft::Restored> reconcile(plugin::LogStore* log, plugin::StateStore* stat
   Result<kvs_log_state> found = log->state();
   if (!found) return found.status();
   kvs_log_state log_state = *found;
-  Result<std::unique_ptr<kv::View>> view = state->open_view();
-  if (!view) return view.status();
-  Result<kv::AppliedMark> mark = (*view)->applied();
+  Result<kv::AppliedMark> mark = applied_mark(state);
   if (!mark) return mark.status();
 
   raft::Restored out;

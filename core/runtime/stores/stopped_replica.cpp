@@ -15,7 +15,7 @@
 namespace kvstore::node::runtime {
 namespace {
 
-constexpr uint64_t kAppliedEntriesMax = 1024, kAppliedBytesMax = 4 << 20;
+constexpr uint64_t kAppliedEntriesMax = 1024;
 
 // Returns the last entry that can follow the state.
 Result<uint64_t> end_of_continuation(const plugin::LogStore& log, const kv::AppliedMark& applied) {
@@ -32,15 +32,6 @@ Result<uint64_t> end_of_continuation(const plugin::LogStore& log, const kv::Appl
 }
 
 }  // namespace
-
-Status read_entries(const plugin::LogStore& log, uint64_t first, uint64_t count,
-                    std::vector<raft::Entry>* entries) {
-  return log.read(first, count, kAppliedBytesMax, [entries](const kvs_entry& stored) {
-    Result<raft::Entry> entry = entry_from_abi(stored);
-    if (entry) entries->push_back(std::move(*entry));
-    return entry.status();
-  });
-}
 
 Status apply_whole_log(const plugin::LogStore& log, plugin::StateStore* state,
                        const RestoreCheck& may_continue, Status* log_damage, kv::LostKeys lost) {
@@ -83,11 +74,9 @@ Status StoppedReplica::open(const ReplicaOptions& options, const KeyringFile& ke
 }
 
 Result<raft::LogId> read_log_end(const ReplicaOptions& options, const KeyringFile& keys) {
-  StoreOpener folder;
-  plugin::LogStore log;
-  if (Status s = folder.claim_log(options, /*may_create=*/false); !s.ok()) return s;
-  if (Status s = folder.open_log(options, keys, &log); !s.ok()) return s;
-  const Result<WritableLog::Extent> extent = StoredLog(&log).extent();
+  SingleStore<plugin::LogStore> log;
+  if (Status s = log.open(options, keys, /*creates=*/false); !s.ok()) return s;
+  const Result<WritableLog::Extent> extent = StoredLog(&log.store).extent();
   if (!extent) return extent.status();
   return extent->last;
 }

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <string>
-#include <vector>
 
 #include "kv/repair/lost_keys.hpp"
 #include "runtime/stores/restore_file.hpp"
@@ -20,10 +19,6 @@ namespace kvstore::node::runtime {
 Status apply_whole_log(const plugin::LogStore& log, plugin::StateStore* state,
                        const RestoreCheck& may_continue, Status* log_damage = nullptr,
                        kv::LostKeys lost = {});
-
-// Appends a few MiB of entries at most.  After damage, it has those before it.
-Status read_entries(const plugin::LogStore& log, uint64_t first, uint64_t count,
-                    std::vector<raft::Entry>* entries);
 
 // Lifecycle: open() once, while no other instance uses the folder.
 class StoppedReplica {

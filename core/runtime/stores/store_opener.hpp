@@ -46,4 +46,21 @@ class StoreOpener {
   std::once_flag upgraded_;
 };
 
+// One store, and the lock of its folder.
+template <typename Store>
+struct SingleStore {
+  Status open(const ReplicaOptions& options, const KeyringFile& keys, bool creates) {
+    if constexpr (std::is_same_v<Store, plugin::LogStore>) {
+      if (Status s = folder.claim_log(options, creates); !s.ok()) return s;
+      return folder.open_log(options, keys, &store);
+    } else {
+      if (Status s = folder.claim_state(options, creates); !s.ok()) return s;
+      return folder.open_state(options, keys, &store);
+    }
+  }
+
+  StoreOpener folder;
+  Store store;
+};
+
 }  // namespace kvstore::node::runtime

@@ -90,6 +90,15 @@ Result<raft::Entry> entry_from_abi(const kvs_entry& e) {
   return entry;
 }
 
+Status read_entries(const plugin::LogStore& log, uint64_t first, uint64_t count,
+                    std::vector<raft::Entry>* entries, uint64_t bytes_max) {
+  return log.read(first, count, bytes_max, [entries](const kvs_entry& stored) {
+    Result<raft::Entry> entry = entry_from_abi(stored);
+    if (entry) entries->push_back(std::move(*entry));
+    return entry.status();
+  });
+}
+
 Status read_whole_log(const plugin::LogStore& log, FunctionRef<Status(const raft::Entry&)> visit) {
   const Result<kvs_log_state> state = log.state();
   if (!state) return state.status();

@@ -41,6 +41,9 @@ class StoredLog final : public WritableLog {
 kv::LogEntry to_kv(const raft::Entry& e);
 // Converts an entry read from the log. CORRUPT on a checksum mismatch.
 Result<raft::Entry> entry_from_abi(const kvs_entry& e);
+// Appends entries of the log to `entries`.  After damage, it has those before it.
+Status read_entries(const plugin::LogStore& log, uint64_t first, uint64_t count,
+                    std::vector<raft::Entry>* entries, uint64_t bytes_max = 4 << 20);
 // Passes all entries of the log to `visit`, after checking them and their order.
 Status read_whole_log(const plugin::LogStore& log, FunctionRef<Status(const raft::Entry&)> visit);
 // Returns the index of the last change of the access rules in the log after `applied_index`, or 0.
