@@ -66,6 +66,20 @@ class Page {
   std::string last_key_;
 };
 
+// Passes the version that the key has at `at` to `visit`.
+Status find_record(View& view, uint64_t at, Bytes key, const auto& visit) {
+  if (at != 0) return VersionFinder(&view).find(key, at, visit);
+  Status record_status;
+  Status s = view.get(kTableUser, key, [&](Bytes bytes) {
+    auto record = decode_record_of(key, bytes);
+    if (record)
+      visit(*record);
+    else
+      record_status = record.status();
+  });
+  return s.ok() ? record_status : s;
+}
+
 // Delivers bytes [offset, end) of a value that is stored in parts.
 Status read_parts(View& view, const Record& record, uint64_t offset, uint64_t end,
                   const GetSink& sink) {
@@ -134,18 +148,8 @@ Result<uint64_t> resolve_revision(const Revisions& revisions, uint64_t revision)
 }
 
 Status read_item(View& view, uint64_t at, Bytes key, const ItemSink& sink) {
-  if (at != 0)
-    return VersionFinder(&view).find(
-        key, at, [&](const Record& record) { sink(to_item(key, record, false)); });
-  Status record_status;
-  Status s = view.get(kTableUser, key, [&](Bytes bytes) {
-    auto record = decode_record_of(key, bytes);
-    if (record)
-      sink(to_item(key, *record, false));
-    else
-      record_status = record.status();
-  });
-  return s.ok() ? record_status : s;
+  return find_record(view, at, key,
+                     [&](const Record& record) { sink(to_item(key, record, false)); });
 }
 
 Result<ScanResult> count_items(View& view, uint64_t at, const KeyInterval& interval, bool reverse,
@@ -196,7 +200,6 @@ Result<ScanResult> scan_items(View& view, uint64_t at, const Range& range, uint3
 
 Status read_value(View& view, uint64_t at, Bytes key, uint64_t offset, uint64_t bytes,
                   const GetSink& sink) {
-  Status record_status;
   Record parts;
   uint64_t end = 0;
   auto take = [&](const Record& record) {
@@ -207,16 +210,7 @@ Status read_value(View& view, uint64_t at, Bytes key, uint64_t offset, uint64_t 
     else
       sink(record.value.substr(offset, end - offset));
   };
-  Status s = at != 0 ? VersionFinder(&view).find(key, at, take)
-                     : view.get(kTableUser, key, [&](Bytes stored) {
-                         auto record = decode_record_of(key, stored);
-                         if (record)
-                           take(*record);
-                         else
-                           record_status = record.status();
-                       });
-  if (!s.ok()) return s;
-  if (!record_status.ok()) return record_status;
+  if (Status s = find_record(view, at, key, take); !s.ok()) return s;
   return parts.in_parts() ? read_parts(view, parts, offset, end, sink) : Status();
 }
 
