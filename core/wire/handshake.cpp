@@ -31,55 +31,44 @@ Status corrupt_handshake(const char* what) {
 }
 
 std::string encode_extension(const Handshake& handshake) {
-  std::string out, bootstrap, backup, zone, former, moved, hashes;
-  Encoder e(&out);
+  std::string out, field;
+  Encoder e(&out), content(&field);
+  const auto end_field = [&](uint64_t tag) {
+    e.varint(tag);
+    e.bytes(field);
+    field.clear();
+  };
   if (handshake.empty || handshake.initial_members != 0) {
-    Encoder content(&bootstrap);
     content.u8(handshake.empty ? 1 : 0);
     content.u64(handshake.initial_members);
-    e.varint(kBootstrap);
-    e.bytes(bootstrap);
+    end_field(kBootstrap);
   }
-  if (handshake.holds_level) {
-    e.varint(kHoldsLevel);
-    e.bytes(Bytes());
-  }
-  if (handshake.keeps_history) {
-    e.varint(kKeepsHistory);
-    e.bytes(Bytes());
-  }
+  if (handshake.holds_level) end_field(kHoldsLevel);
+  if (handshake.keeps_history) end_field(kKeepsHistory);
   if (handshake.backup.revision != 0) {
-    Encoder content(&backup);
     content.u64(handshake.backup.revision);
     content.u64(handshake.backup.time_ms);
-    e.varint(kBackup);
-    e.bytes(backup);
+    end_field(kBackup);
   }
   if (!handshake.zone.name.empty()) {
-    Encoder content(&zone);
     content.bytes(handshake.zone.name);
     content.u8(handshake.zone.leader_rank);
-    e.varint(kZone);
-    e.bytes(zone);
+    end_field(kZone);
   }
   if (handshake.former_node != 0) {
-    Encoder(&former).u64(handshake.former_node);
-    e.varint(kFormerNode);
-    e.bytes(former);
+    content.u64(handshake.former_node);
+    end_field(kFormerNode);
   }
   if (handshake.moved_at_index != 0) {
-    Encoder(&moved).u64(handshake.moved_at_index);
-    e.varint(kMovedAtIndex);
-    e.bytes(moved);
+    content.u64(handshake.moved_at_index);
+    end_field(kMovedAtIndex);
   }
   for (const ClusterId& id : handshake.recoveries) {
-    e.varint(kRecovery);
-    e.bytes(std::string(id.begin(), id.end()));
+    content.raw(as_bytes(id.data(), id.size()));
+    end_field(kRecovery);
   }
-  for (uint64_t hash : handshake.member_hashes) Encoder(&hashes).u64(hash);
-  if (hashes.empty()) return out;
-  e.varint(kMemberHashes);
-  e.bytes(hashes);
+  for (uint64_t hash : handshake.member_hashes) content.u64(hash);
+  if (!handshake.member_hashes.empty()) end_field(kMemberHashes);
   return out;
 }
 
