@@ -23,11 +23,6 @@ bool decode_flag(Decoder* d) {
   return flag == 1;
 }
 
-void sort_by_name(std::vector<MemberInfo>* members) {
-  std::sort(members->begin(), members->end(),
-            [](const MemberInfo& a, const MemberInfo& b) { return a.name < b.name; });
-}
-
 Status check_labels(const std::string& name, const std::string& address) {
   if (!is_valid_label(name, Membership::kNameBytesMax)) {
     return {Code::kInvalid,
@@ -63,7 +58,7 @@ const char* role_of(const MemberInfo& member, const raft::Configuration& configu
 raft::Configuration Membership::bootstrap(const std::vector<MemberInfo>& voters) {
   Membership membership;
   membership.members_ = voters;
-  sort_by_name(&membership.members_);
+  std::ranges::sort(membership.members_, {}, &MemberInfo::name);
   raft::Configuration configuration;
   for (const MemberInfo& m : voters) configuration.set({.id = m.id, .voter = true});
   configuration.context = membership.encode_context();
@@ -153,8 +148,7 @@ Result<Membership> Membership::decode(const raft::Configuration& configuration) 
 }
 
 const MemberInfo* Membership::find(raft::NodeId id) const {
-  auto it = std::find_if(members_.begin(), members_.end(),
-                         [&](const MemberInfo& m) { return m.id == id; });
+  auto it = std::ranges::find(members_, id, &MemberInfo::id);
   return it == members_.end() ? nullptr : &*it;
 }
 
@@ -169,20 +163,17 @@ bool Membership::is_host_only(raft::NodeId id) const {
 }
 
 const MemberInfo* Membership::find_name(const std::string& name) const {
-  auto it = std::find_if(members_.begin(), members_.end(),
-                         [&](const MemberInfo& m) { return m.name == name; });
+  auto it = std::ranges::find(members_, name, &MemberInfo::name);
   return it == members_.end() ? nullptr : &*it;
 }
 
 const MemberInfo* Membership::find_address(const std::string& address) const {
-  auto it = std::find_if(members_.begin(), members_.end(),
-                         [&](const MemberInfo& m) { return m.address == address; });
+  auto it = std::ranges::find(members_, address, &MemberInfo::address);
   return it == members_.end() ? nullptr : &*it;
 }
 
 const Admission* Membership::find_admission(const std::string& name) const {
-  auto it = std::find_if(admissions_.begin(), admissions_.end(),
-                         [&](const Admission& a) { return a.name == name; });
+  auto it = std::ranges::find(admissions_, name, &Admission::name);
   return it == admissions_.end() ? nullptr : &*it;
 }
 
@@ -238,7 +229,7 @@ Status Membership::bind(const MemberInfo& member) {
   if (Status s = check_labels(member.name, admission->address); !s.ok()) return s;
   members_.push_back({member.id, member.name, member.address, admission->id, admission->host_only});
   admissions_.erase(admissions_.begin() + (admission - admissions_.data()));
-  sort_by_name(&members_);
+  std::ranges::sort(members_, {}, &MemberInfo::name);
   return Status();
 }
 

@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 
 #include "base/assert.hpp"
+#include "node/arguments.hpp"
 #include "raft/detail/random.hpp"
 
 namespace kvstore::node {
@@ -25,10 +26,6 @@ bool has_replica_on(const Keyspace& keyspace, const std::string& node_name) {
   return std::ranges::count(keyspace.replicas, node_name, &ReplicaInfo::node_name) != 0;
 }
 
-Status bad_request(std::string message) {
-  return {Code::kInvalid, std::move(message), Reason::kInvalidArgument};
-}
-
 Status check_new(const Catalog& catalog, const std::string& name) {
   if (Status s = validate_keyspace_name(name); !s.ok()) return s;
   if (name == kDefaultKeyspace || catalog.find(name) != nullptr) {
@@ -42,7 +39,7 @@ Status check_new(const Catalog& catalog, const std::string& name) {
 
 Status check_count(uint64_t replicas) {
   if (replicas != 0 && replicas <= Keyspace::kReplicasMax) return Status();
-  return bad_request(fmt::format("a keyspace has 1 to {} replicas", Keyspace::kReplicasMax));
+  return invalid_argument(fmt::format("a keyspace has 1 to {} replicas", Keyspace::kReplicasMax));
 }
 
 }  // namespace
@@ -84,7 +81,8 @@ Status Placement::create(Keyspace keyspace, const wire::ClusterId& cluster, uint
     replicas = std::clamp<size_t>(count_eligible(hosts_, catalog_), 1, Keyspace::kReplicasDefault);
   if (replicas == 0) replicas = nodes.size();
   if (!nodes.empty() && nodes.size() != replicas)
-    return bad_request(fmt::format("'replicas' is {}, but 'nodes' has {}", replicas, nodes.size()));
+    return invalid_argument(
+        fmt::format("'replicas' is {}, but 'nodes' has {}", replicas, nodes.size()));
   if (Status s = check_count(replicas); !s.ok()) return s;
   const Result<size_t> count = nodes.empty() ? reachable_count(replicas) : nodes.size();
   if (!count) return count.status();
@@ -93,13 +91,14 @@ Status Placement::create(Keyspace keyspace, const wire::ClusterId& cluster, uint
   keyspace.is_restored = !backup_node.empty();
   if (keyspace.is_restored && nodes.empty()) nodes = {backup_node};
   if (keyspace.is_restored && std::ranges::count(nodes, backup_node) == 0)
-    return bad_request(fmt::format("'nodes' must list '{}', which has the backup", backup_node));
+    return invalid_argument(
+        fmt::format("'nodes' must list '{}', which has the backup", backup_node));
   for (size_t i = 0; i < *count; ++i) {
     const Result<const Host*> host = i < nodes.size() ? named_host(nodes[i]) : best_host(keyspace);
     if (!host) return host.status();
     if (*host == nullptr) return no_free_node(keyspace);
     if (has_replica_on(keyspace, (*host)->name))
-      return bad_request(fmt::format("'nodes' lists '{}' twice", (*host)->name));
+      return invalid_argument(fmt::format("'nodes' lists '{}' twice", (*host)->name));
     if (Status s = add_replica(&keyspace, **host, i); !s.ok()) return s;
   }
   KVS_ASSERT(keyspace.staying() == *count);
@@ -160,7 +159,7 @@ Status Placement::recover(const std::string& name, const wire::ClusterId& cluste
 
 Result<Keyspace*> Placement::find(const std::string& name) {
   if (name == kDefaultKeyspace)
-    return bad_request(
+    return invalid_argument(
         "the keyspace 'default' has no settings or moves: change the members, their history.* or "
         "the quotas of namespaces");
   Keyspace* keyspace = catalog_.find(name);
@@ -202,7 +201,7 @@ Status Placement::resize(const std::string& name, uint64_t replicas) {
 }
 
 Status Placement::remove(const std::string& name) {
-  if (name == kDefaultKeyspace) return bad_request("the keyspace 'default' cannot be deleted");
+  if (name == kDefaultKeyspace) return invalid_argument("the keyspace 'default' cannot be deleted");
   const auto has_name = [&](const Keyspace& keyspace) { return keyspace.name == name; };
   std::erase_if(catalog_.predecessors, has_name);
   return std::erase_if(catalog_.keyspaces, has_name) != 0 ? Status() : keyspace_not_found(name);

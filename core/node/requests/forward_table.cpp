@@ -18,6 +18,20 @@ void abandon(ForwardTable::Request request, const char* message) {
   }
 }
 
+// Removes the matching entries from the map `sent`, and returns their requests.
+std::vector<ForwardTable::Request> take_if(auto* sent, const auto& matches) {
+  std::vector<ForwardTable::Request> taken;
+  for (auto it = sent->begin(); it != sent->end();) {
+    if (!matches(it->second)) {
+      ++it;
+      continue;
+    }
+    taken.push_back(std::move(it->second.request));
+    it = sent->erase(it);
+  }
+  return taken;
+}
+
 constexpr const char* kNoAnswer = "the leader did not respond; the request may still take effect";
 
 }  // namespace
@@ -97,29 +111,19 @@ void ForwardTable::on_response(raft::NodeId from, wire::ControlResponse response
 }
 
 std::vector<ControlPtr> ForwardTable::take_settled(const Settled& settled) {
+  const auto is_settled = [&](const Sent& one) {
+    const auto* control = std::get_if<ControlPtr>(&one.request);
+    return control != nullptr && settled(one.leader, **control);
+  };
   std::vector<ControlPtr> taken;
-  for (auto it = sent_.begin(); it != sent_.end();) {
-    auto* control = std::get_if<ControlPtr>(&it->second.request);
-    if (control == nullptr || !settled(it->second.leader, **control)) {
-      ++it;
-      continue;
-    }
-    taken.push_back(std::move(*control));
-    it = sent_.erase(it);
-  }
+  for (Request& request : take_if(&sent_, is_settled))
+    taken.push_back(std::get<ControlPtr>(std::move(request)));
   return taken;
 }
 
 void ForwardTable::on_disconnected(raft::NodeId leader) {
-  std::vector<Request> lost;
-  for (auto it = sent_.begin(); it != sent_.end();) {
-    if (it->second.leader != leader) {
-      ++it;
-      continue;
-    }
-    lost.push_back(std::move(it->second.request));
-    it = sent_.erase(it);
-  }
+  std::vector<Request> lost =
+      take_if(&sent_, [&](const Sent& one) { return one.leader == leader; });
   for (Request& request : lost) {
     abandon(std::move(request),
             "the connection to the leader was lost; the request may still take effect");
@@ -134,15 +138,7 @@ void ForwardTable::expire(uint64_t now_ms, const Status& why) {
     return true;
   });
   for (Request& request : late) refuse(std::move(request), why.code(), why.message());
-  late.clear();
-  for (auto it = sent_.begin(); it != sent_.end();) {
-    if (deadline_of(it->second.request) > now_ms) {
-      ++it;
-      continue;
-    }
-    late.push_back(std::move(it->second.request));
-    it = sent_.erase(it);
-  }
+  late = take_if(&sent_, [&](const Sent& one) { return deadline_of(one.request) <= now_ms; });
   for (Request& request : late) abandon(std::move(request), kNoAnswer);
 }
 
