@@ -66,8 +66,7 @@ std::optional<client::Error> diagnose(const Config& config, const Results& resul
 client::Result<Results> run_phase(const Config& config, const char* title, client::Client& client,
                                   Io& io) {
   Results results;
-  Progress progress(io, title);
-  progress.set_total(1000, "");
+  Progress progress(io, title, 1000, "");
   const auto on_tick = [&](double share, uint64_t succeeded) {
     progress.update(static_cast<uint64_t>(share * 1000), std::to_string(succeeded) + " responses");
     return signalled == 0;

@@ -17,8 +17,7 @@ namespace {
 client::Result<client::ListResult> export_range(const Options& options, client::Client& client,
                                                 Io io, std::ostream& out,
                                                 const std::function<bool()>& on_key) {
-  Progress progress(io, "export");
-  progress.set_total(0, "keys");
+  Progress progress(io, "export", 0, "keys");
   ExportWriter writer(out);
   const std::string& prefix = options.list.prefix;
   auto result = client.stream({.prefix = prefix, .limit = 0, .read = options.read},

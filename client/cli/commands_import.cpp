@@ -248,8 +248,7 @@ class Import {
 
   // Validates the whole file first, so that an invalid file changes nothing.
   std::optional<std::string> check(std::istream& in, uint64_t bytes) {
-    Progress progress(io_, "checking");
-    progress.set_total(bytes, "bytes");
+    Progress progress(io_, "checking", bytes, "bytes");
     ImportReader reader(in, rules_);
     auto error = reader.read([&](const ImportEntry& entry) {
       progress.update(reader.bytes());
@@ -280,8 +279,7 @@ class Import {
   // bytes: 0 if unknown.
   int write(std::istream& in, uint64_t bytes) {
     Io io = options_.dry_run ? printing(io_) : io_;
-    Progress progress(io, "import");
-    progress.set_total(bytes, "bytes");
+    Progress progress(io, "import", bytes, "bytes");
     ImportReader reader(in, rules_);
     auto problem = reader.read([&](ImportEntry& entry) {
       progress.update(reader.bytes(), std::to_string(writer_.done()) + " entries done");

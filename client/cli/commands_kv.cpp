@@ -31,8 +31,7 @@ void print_value(const std::string& value, Io& io) {
 int get_to_file(const Options& options, client::Client& client, Io& io) {
   FileOutput file(options.output);
   if (auto error = file.open()) return fail_locally(options, io, *error);
-  Progress progress(io, "get");
-  progress.set_total(0, "bytes");
+  Progress progress(io, "get", 0, "bytes");
   client::ReadOptions read = options.read;
   read.on_size = [&](uint64_t bytes) { progress.set_total(bytes, "bytes"); };
   auto result = client.get(options.key, read, [&](uint64_t offset, std::string_view bytes) {
@@ -56,8 +55,7 @@ int get_raw(const Options& options, client::Client& client, Io& io) {
   uint64_t written = 0;
   bool interrupted = false;
   Io quiet = printing(io);
-  Progress progress(quiet, "get");
-  progress.set_total(0, "bytes");
+  Progress progress(quiet, "get", 0, "bytes");
   client::ReadOptions read = options.read;
   read.on_size = [&](uint64_t bytes) { progress.set_total(bytes, "bytes"); };
   auto result = client.get(options.key, read, [&](uint64_t offset, std::string_view bytes) {
@@ -79,8 +77,7 @@ int get_raw(const Options& options, client::Client& client, Io& io) {
 client::Result<client::PutResult> put_with_progress(const Options& options,
                                                     const client::ValueSource& value,
                                                     client::Client& client, Io& io) {
-  Progress progress(io, "put");
-  progress.set_total(value.bytes, "bytes");
+  Progress progress(io, "put", value.bytes, "bytes");
   client::ValueSource watched = value;
   watched.read = [&](uint64_t offset, char* buffer, size_t capacity) {
     const size_t count = value.read(offset, buffer, capacity);
@@ -91,8 +88,7 @@ client::Result<client::PutResult> put_with_progress(const Options& options,
 }
 
 int delete_range(const Options& options, client::Client& client, Io& io) {
-  Progress progress(io, "delete");
-  progress.set_total(0, "keys");
+  Progress progress(io, "delete", 0, "keys");
   client::DeleteRangeOptions watched;
   watched.on_progress = [&](uint64_t deleted) {
     progress.update(deleted);
@@ -157,8 +153,7 @@ void add_row(const client::Item& item, Table& table, const Io& io) {
 // For `get`, the value follows on a line of its own, as with etcdctl.
 int list_all(const Options& options, client::Client& client, Io& io) {
   Io quiet = printing(io);
-  Progress progress(quiet, "list");
-  progress.set_total(0, "keys");
+  Progress progress(quiet, "list", 0, "keys");
   uint64_t count = 0;
   const auto result = client.stream(options.list, [&](const client::Item& item) {
     progress.update(++count);
@@ -227,8 +222,7 @@ int run_list(const Options& options, client::Client& client, Io& io) {
   const bool keys_only = options.list.keys_only;
   Json items = Json::array();
   Table table({"KEY", "REVISION", "VERSION", "VALUE"});
-  Progress progress(io, "list");
-  progress.set_total(0, "keys");
+  Progress progress(io, "list", 0, "keys");
   uint64_t count = 0;
   client::ListOptions list = options.list;
   list.with_large_values = json;  // the table shows only their size

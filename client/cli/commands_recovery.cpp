@@ -65,8 +65,7 @@ client::Result<std::string> await_cluster(const Options& options, Io& io,
                                           const client::ClusterRecovery& plan) {
   client::ClientOptions unpinned = options.client_options();
   unpinned.cluster.clear();
-  Progress progress(io, options.command);
-  progress.set_total(plan.survivors.size(), "nodes");
+  Progress progress(io, options.command, plan.survivors.size(), "nodes");
   client::Error error;
   using Clock = std::chrono::steady_clock;
   for (auto end = Clock::now() + kRestartWait; Clock::now() < end;) {

@@ -290,8 +290,7 @@ Result<std::map<uint64_t, Deletion>> newest_deletions(const Options& options,
                                                       const backup::Catalog& catalog, Io& io) {
   const std::vector<backup::ChangeFile>& files = catalog.changes;
   std::map<uint64_t, Deletion> found;
-  Progress progress(io, "backup deletions");
-  progress.set_total(files.size(), "files");
+  Progress progress(io, "backup deletions", files.size(), "files");
   for (size_t done = 0; done < files.size(); progress.update(++done)) {
     const backup::ChangeFile& file = files[files.size() - 1 - done];
     if (found.size() == kDeletionsShownMax && file.last < found.begin()->first) continue;
@@ -351,8 +350,7 @@ Result<uint64_t> check_all_files(const Backups& backups, const backup::Catalog& 
                                  const backup::BaseFile& newest, Io& io) {
   backup::Destination& destination = *backups.destination;
   const size_t files = catalog.bases.size() + catalog.changes.size();
-  Progress progress(io, "backup verify");
-  progress.set_total(files, "files");
+  Progress progress(io, "backup verify", files, "files");
   uint64_t done = 0, intact = 0, unusable = 0, unread = 0, other_key = 0;
   // Returns false if the key is wrong.
   const auto count = [&](const Status& status, bool is_old) {

@@ -94,8 +94,7 @@ class Undo {
   }
 
   int apply(UndoPlan& plan) {
-    Progress progress(io_, "undo");
-    progress.set_total(planned_, "keys");
+    Progress progress(io_, "undo", planned_, "keys");
     uint64_t written = 0;
     auto error = plan.apply([&](const std::string& key, bool is_written) {
       if (is_written) return progress.update(++written);

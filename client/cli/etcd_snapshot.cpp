@@ -33,8 +33,7 @@ Result<etcd::State> load_etcd_file(const Options& options, const SnapshotInput& 
                   "that was killed: name its data directory");
     if (!whole.ok()) return Status(whole.code(), whole.message() + ", or pass --allow-outdated");
   }
-  Progress progress(io, options.title());
-  progress.set_total(0, "steps");
+  Progress progress(io, options.title(), 0, "steps");
   Result<etcd::State> state = etcd::State::load(std::move(*file), [&](uint64_t steps) {
     progress.update(steps);
     return Status();

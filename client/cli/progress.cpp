@@ -38,6 +38,11 @@ Progress::Progress(Io& io, std::string title, ClockMs clock)
   if (out_ != nullptr) next_ms_ = clock_() + kFirstMs;
 }
 
+Progress::Progress(Io& io, std::string title, uint64_t total, std::string unit)
+    : Progress(io, std::move(title)) {
+  set_total(total, std::move(unit));
+}
+
 Progress::~Progress() {
   finish();
 }

@@ -18,6 +18,8 @@ class Progress {
 
   // Tests may supply `clock`.  The default is the steady clock.
   Progress(Io& io, std::string title, ClockMs clock = {});
+  // Starts with a total, as set_total() sets it.
+  Progress(Io& io, std::string title, uint64_t total, std::string unit);
   ~Progress();
   Progress(const Progress&) = delete;
   Progress& operator=(const Progress&) = delete;

@@ -284,8 +284,7 @@ Status place_etcd_state(etcd::State* state, const seal::KeyPtr& key,
   if (Status s = file.open(); !s.ok()) return s;
   std::optional<seal::FileWriter> encrypter;
   if (key) encrypter.emplace(key);
-  Progress progress(io, "snapshot restore");
-  progress.set_total(0, "bytes");
+  Progress progress(io, "snapshot restore", 0, "bytes");
   uint64_t bytes = 0;
   const Result<uint32_t> fingerprint = state->write_snapshot_file([&](Bytes piece) {
     progress.update(bytes += piece.size());

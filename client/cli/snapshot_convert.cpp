@@ -52,8 +52,7 @@ Result<etcd::ExportReport> write_for_etcd(const Options& options, const seal::Ke
   if (!root_hash) return root_hash.status();
   etcd::ScratchState state;
   if (Status s = load_pairs(options, key, io, &state); !s.ok()) return s;
-  Progress progress(io, options.title());
-  progress.set_total(0, "steps");
+  Progress progress(io, options.title(), 0, "steps");
   uint64_t steps = 0;
   const auto on_step = [&] {
     progress.update(++steps);

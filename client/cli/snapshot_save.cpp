@@ -26,8 +26,7 @@ using wire::SnapshotFileReader;
 class Download {
  public:
   Download(Io& io, const std::string& path, seal::KeyPtr key)
-      : progress_(io, "snapshot save"), key_(std::move(key)), out_(io.out) {
-    progress_.set_total(0, "bytes");
+      : progress_(io, "snapshot save", 0, "bytes"), key_(std::move(key)), out_(io.out) {
     if (path != "-") file_.emplace(path);
   }
 

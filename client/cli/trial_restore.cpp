@@ -204,8 +204,7 @@ class TrialServer {
 // Reads at the first revision, because leases and TTLs begin to expire at once.
 Result<KeyDigest> read_trial_keys(client::Client& client, uint64_t revision, uint64_t expected,
                                   Io& io) {
-  Progress progress(io, "reading keys");
-  progress.set_total(expected, "keys");
+  Progress progress(io, "reading keys", expected, "keys");
   client::ListOptions all;
   all.limit = 0;
   all.read.revision = revision;
