@@ -101,8 +101,9 @@ std::string check_lease_id_or_zero(const std::string& text) {
   return text == "0" ? "" : check_lease_id(text);
 }
 
-std::string check_key(const std::string& text) {
-  return text.empty() ? "the key is empty" : "";
+std::function<std::string(const std::string&)> non_empty(const std::string& noun) {
+  return
+      [noun](const std::string& text) { return text.empty() ? "the " + noun + " is empty" : ""; };
 }
 
 std::string check_keyspace_name(const std::string& text) {
@@ -119,7 +120,7 @@ std::string check_auth_name(const std::string& text) {
 
 void add_auth_name(CLI::App& app, const std::string& name, std::string& target,
                    const std::string& help) {
-  app.add_option(name, target, help)->required()->check(check_auth_name)->type_name("");
+  add_argument(app, name, target, help)->check(check_auth_name);
 }
 
 CLI::Option* add_restore_target(CLI::App& app, Options& options) {
@@ -173,7 +174,8 @@ void check_read_options(const client::ReadOptions& read) {
 
 void add_key_or_prefix(CLI::App& app, Options& options, const std::string& prefix_help) {
   // An unset shell variable must not select all keys.
-  CLI::Option* key = app.add_option("KEY", options.key, "The key")->check(check_key)->type_name("");
+  CLI::Option* key =
+      app.add_option("KEY", options.key, "The key")->check(non_empty("key"))->type_name("");
   app.add_option("--prefix", options.prefix, prefix_help)->excludes(key);
 }
 

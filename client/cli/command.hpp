@@ -2,6 +2,7 @@
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -45,12 +46,20 @@ uint64_t require_time(const std::string& option, const std::string& text);
 std::string check_whole_number(const std::string& text);
 std::string check_lease_id(const std::string& text);
 std::string check_lease_id_or_zero(const std::string& text);
-std::string check_key(const std::string& text);
 std::string check_keyspace_name(const std::string& text);
 std::string check_auth_name(const std::string& text);
+// Returns a validator that rejects "" with the error "the NOUN is empty".
+std::function<std::string(const std::string&)> non_empty(const std::string& noun);
 
 // For CLI::Option::transform().  CLI11 alone would read "010" as an octal number.
 std::string without_leading_zeros(const std::string& text);
+
+// Adds a required positional argument, which the help shows without a type.
+template <typename Target>
+CLI::Option* add_argument(CLI::App& app, const std::string& name, Target& target,
+                          const std::string& help) {
+  return app.add_option(name, target, help)->required()->type_name("");
+}
 
 // Adds an unsigned option.  CLI11 alone would parse "-1" as a very large number.
 template <typename Target>

@@ -307,7 +307,7 @@ void add_audit_command(CLI::App& app, Options& options) {
     const auto set = [&value](const std::string& given) { value = given; };
     return command.add_option_function<std::string>(name, set, help);
   };
-  command.add_option("FILE", filter.files, "Audit files, in any order")->required()->type_name("");
+  add_argument(command, "FILE", filter.files, "Audit files, in any order");
   add_number(command, "--revision", filter.revision, "Only the request that made this revision");
   add_text("--user", filter.user, "Only requests of this user; '' selects anonymous requests")
       ->type_name("NAME");

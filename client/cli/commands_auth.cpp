@@ -112,11 +112,8 @@ void add_service_key_commands(CLI::App& app, Options& options) {
       .add_option("USER", options.auth.name, "Their user (default: the current user; root: all)")
       ->check(check_auth_name)
       ->type_name("");
-  add_command(key, options, "delete", run_service_key_delete, "Delete a service key")
-      .add_option("ID", options.auth.name, "The id that 'key list' shows")
-      ->required()
-      ->check(check_auth_name)
-      ->type_name("");
+  add_auth_name(add_command(key, options, "delete", run_service_key_delete, "Delete a service key"),
+                "ID", options.auth.name, "The id that 'key list' shows");
 }
 
 }  // namespace kvstore::cli

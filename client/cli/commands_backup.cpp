@@ -418,7 +418,7 @@ void add_backup_key(CLI::App& command, Options& options, const std::string& subj
           "--key-file", options.key_file,
           subject + " encrypted with the key in this file; create one with openssl rand -base64 32")
       ->envname("KVSTORE_BACKUP_KEY_FILE")
-      ->check([](const std::string& name) { return name.empty() ? "the file name is empty" : ""; })
+      ->check(non_empty("file name"))
       ->type_name("FILE");
 }
 

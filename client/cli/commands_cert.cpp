@@ -303,13 +303,10 @@ CLI::App& add_issuing_command(CLI::App& parent, Options& options, const std::str
 void add_cert_commands(CLI::App& app, Options& options) {
   CLI::App& group = add_group(app, "cert", "Create, renew, revoke and show TLS certificates");
   const auto add_nodes = [&](CLI::App& command) {
-    command
-        .add_option("NODE", options.cert.names,
-                    "NAME=HOST[,HOST]: a node id, and the names or IP addresses at which clients "
-                    "and peers reach the node; localhost is always included")
-        ->required()
-        ->check(check_node)
-        ->type_name("");
+    add_argument(command, "NODE", options.cert.names,
+                 "NAME=HOST[,HOST]: a node id, and the names or IP addresses at which clients "
+                 "and peers reach the node; localhost is always included")
+        ->check(check_node);
   };
   const auto add_names = [&](CLI::App& command, const char* help) {
     return command.add_option("NAME", options.cert.names, help)

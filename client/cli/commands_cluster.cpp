@@ -289,17 +289,13 @@ void add_cluster_commands(CLI::App& app, Options& options) {
               "Show the leader, the members and the keyspaces that need attention");
   add_command(app, options, "health", run_health, "Show whether the node can serve requests");
   const auto add_name = [&](CLI::App& command) {
-    command.add_option("NAME", options.node_id, "The node's name (its --node-id)")
-        ->required()
-        ->type_name("");
+    add_argument(command, "NAME", options.node_id, "The node's name (its --node-id)");
   };
 
   CLI::App& member = add_group(app, "member", "Add, remove or list members");
   CLI::App& add = add_command(member, options, "add", run_member_add, "Add a node to the cluster");
   add_name(add);
-  add.add_option("ADDRESS", options.address, "The node's Raft address, HOST:PORT")
-      ->required()
-      ->type_name("");
+  add_argument(add, "ADDRESS", options.address, "The node's Raft address, HOST:PORT");
   CLI::Option* learner = add.add_flag("--learner", options.learner,
                                       "Keep the node as a non-voting learner; a voter is demoted");
   add.add_flag("--host-only", options.host_only, "The node hosts only other keyspaces than default")

@@ -389,7 +389,7 @@ void add_import_command(CLI::App& app, Options& options) {
       .add_option("--exclude-prefix", options.excluded_prefixes,
                   "Leave out the keys with this prefix; can be repeated")
       ->allow_extra_args(false)
-      ->check([](const std::string& prefix) { return prefix.empty() ? "the prefix is empty" : ""; })
+      ->check(non_empty("prefix"))
       ->type_name("PREFIX");
   command.add_flag("--dry-run", options.dry_run,
                    "Only check the input, and show which keys would be written");

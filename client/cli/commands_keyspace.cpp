@@ -229,17 +229,13 @@ void add_keyspace_commands(CLI::App& app, Options& options) {
   CLI::App& group = add_group(app, "keyspace", "Create, list, move or delete keyspaces");
   const auto add = [&](const char* name, Handler handler, const char* help) -> CLI::App& {
     CLI::App& command = add_command(group, options, name, handler, help);
-    command.add_option("NAME", given.keyspace.name, "The name of the keyspace")
-        ->required()
-        ->check(check_keyspace_name)
-        ->type_name("");
+    add_argument(command, "NAME", given.keyspace.name, "The name of the keyspace")
+        ->check(check_keyspace_name);
     return command;
   };
   const auto add_node = [](CLI::App& command, const char* name, std::string& node,
                            const char* help) {
-    return command.add_option(name, node, help)
-        ->check([](const std::string& text) { return text.empty() ? "the name is empty" : ""; })
-        ->type_name("");
+    return command.add_option(name, node, help)->check(non_empty("name"))->type_name("");
   };
   const auto with_wait = [&](CLI::App& command) -> CLI::App& {
     CLI::Option* wait = command.add_flag("--wait", given.waits,

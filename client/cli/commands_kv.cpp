@@ -274,10 +274,6 @@ void add_if_revision(CLI::App& app, Options& options) {
              "Only if the key's current mod_revision is N; 0: only if it does not exist");
 }
 
-void add_key_argument(CLI::App& app, Options& options) {
-  app.add_option("KEY", options.key, "The key")->required()->type_name("");
-}
-
 void add_lifetime(CLI::App& app, Options& options) {
   CLI::Option* ttl = add_duration(app, "--ttl", options.lifetime.ttl, kTtlMin, kTtlMax,
                                   "Delete the key after this time, 100ms to 8760h");
@@ -290,7 +286,7 @@ void add_lifetime(CLI::App& app, Options& options) {
 
 void add_put_command(CLI::App& app, Options& options) {
   CLI::App& put = add_command(app, options, "put", run_put, "Store a value under a key");
-  add_key_argument(put, options);
+  add_argument(put, "KEY", options.key, "The key");
   CLI::Option* value =
       put.add_option("VALUE", options.value, "The value (default, or -: standard input)");
   value->type_name("");

@@ -144,11 +144,9 @@ int run_lease_revoke(const Options& options, client::Client& client, Io& io) {
 void add_lease_commands(CLI::App& app, Options& options) {
   CLI::App& lease = add_group(app, "lease", "Grant, keep alive, show or revoke leases");
   const auto add_id = [&](CLI::App& command) {
-    command.add_option("ID", options.lease_id, "The lease id")
-        ->required()
+    add_argument(command, "ID", options.lease_id, "The lease id")
         ->transform(without_leading_zeros)
-        ->check(check_lease_id)
-        ->type_name("");
+        ->check(check_lease_id);
   };
   CLI::App& grant = add_command(lease, options, "grant", run_lease_grant, "Create a lease");
   add_duration(grant, "TTL", options.lifetime.ttl, kTtlMin, kTtlMax,

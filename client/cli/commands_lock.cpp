@@ -304,10 +304,7 @@ void add_lock_options(CLI::App& lock, Options& options) {
 void add_lock_command(CLI::App& app, Options& options) {
   CLI::App& lock = add_command(app, options, "lock", run_lock,
                                "Run a command while holding a lock, one holder at a time");
-  lock.add_option("KEY", options.key, "The lock's name")
-      ->required()
-      ->check(check_key)
-      ->type_name("");
+  add_argument(lock, "KEY", options.key, "The lock's name")->check(non_empty("key"));
   // prepare_arguments() has taken the words after --.
   const auto set_command = [&line = options.command_line](const std::vector<std::string>& words) {
     require(line.empty(), "put -- before the whole command");
@@ -327,12 +324,9 @@ void add_lock_command(CLI::App& app, Options& options) {
 void add_elect_command(CLI::App& app, Options& options) {
   CLI::App& elect = add_command(app, options, "elect", show_leader,
                                 "Become the leader of an election, or show its leader");
-  elect
-      .add_option("NAME", options.key,
-                  "The election's name; the leader holds the lock of this name")
-      ->required()
-      ->check(check_key)
-      ->type_name("");
+  add_argument(elect, "NAME", options.key,
+               "The election's name; the leader holds the lock of this name")
+      ->check(non_empty("key"));
   elect.add_option("VALUE", options.value, "Be a candidate with this value, such as an address")
       ->type_name("");
   add_command_line(elect, "After --: run this as the leader (default: lead until interrupted)");

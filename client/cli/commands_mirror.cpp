@@ -98,7 +98,7 @@ CLI::Option* add_side(CLI::App& command, const std::string& name, MirrorSideOpti
   const auto add = [&](const char* suffix, std::string& target, const char* type,
                        const char* what) {
     return command.add_option(name + suffix, target, what)
-        ->check([](const std::string& text) { return text.empty() ? "the value is empty" : ""; })
+        ->check(non_empty("value"))
         ->type_name(type)
         ->group("Access to " + name + " (default: the global options)");
   };
@@ -166,7 +166,7 @@ void add_mirror_commands(CLI::App& app, Options& options) {
   add_source_and_standby(run, given);
   run.add_option("--prefix", given.prefixes, "Copy only these keys, and no users; may be repeated")
       ->allow_extra_args(false)
-      ->check([](const std::string& text) { return text.empty() ? "the prefix is empty" : ""; })
+      ->check(non_empty("prefix"))
       ->type_name("PREFIX");
   run.add_flag("--force", options.force,
                "Delete the target's data if it is not a copy of the source");

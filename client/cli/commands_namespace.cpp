@@ -67,10 +67,8 @@ void add_namespace_commands(CLI::App& app, Options& options) {
   CLI::App& group = add_group(app, "namespace", "Set, show or remove the quota of a key prefix");
   const auto add = [&](const char* name, Handler handler, const char* help) -> CLI::App& {
     CLI::App& command = add_command(group, options, name, handler, help);
-    command.add_option("PREFIX", options.prefix, "The key prefix, such as app/")
-        ->required()
-        ->check([](const std::string& text) { return text.empty() ? "the prefix is empty" : ""; })
-        ->type_name("");
+    add_argument(command, "PREFIX", options.prefix, "The key prefix, such as app/")
+        ->check(non_empty("prefix"));
     return command;
   };
   CLI::App& put = add("put", run_namespace_put, "Create a namespace, or replace both its limits");

@@ -325,10 +325,8 @@ void add_recovery_commands(CLI::App& app, Options& options) {
   CLI::App& recover =
       add_command(*app.get_subcommand("keyspace"), options, "recover", run_keyspace_recover,
                   "Recover a keyspace that has lost its quorum for good");
-  recover.add_option("NAME", options.keyspaces.keyspace.name, "The name of the keyspace")
-      ->required()
-      ->check(check_keyspace_name)
-      ->type_name("");
+  add_argument(recover, "NAME", options.keyspaces.keyspace.name, "The name of the keyspace")
+      ->check(check_keyspace_name);
   recover
       .add_option("--from", options.keyspaces.from,
                   "The survivor to copy (default: the one with the most recent log)")
@@ -336,7 +334,7 @@ void add_recovery_commands(CLI::App& app, Options& options) {
   recover
       .add_option("--restore-on", options.keyspaces.keyspace.restore_on,
                   "Without a survivor: use the backup that --as-keyspace has put on this node")
-      ->check([](const std::string& node) { return node.empty() ? "the name is empty" : ""; })
+      ->check(non_empty("name"))
       ->excludes("--from")
       ->type_name("NODE");
   add_recovery_options(recover, options,
@@ -346,7 +344,7 @@ void add_recovery_commands(CLI::App& app, Options& options) {
   CLI::App& rebuild =
       add_command(*app.get_subcommand("member"), options, "rebuild", run_member_rebuild,
                   "Refill a node that has lost its disk or some replicas; start it first");
-  rebuild.add_option("NAME", options.node_id, "The node's name")->required()->type_name("");
+  add_argument(rebuild, "NAME", options.node_id, "The node's name");
   add_recovery_options(rebuild, options, "Needed if a keyspace has no quorum without the old disk");
 }
 

@@ -234,8 +234,7 @@ void add_issuer_options(CLI::App& command, AuthOptions& auth) {
   CLI::Option* issuer =
       command.add_option("--issuer", auth.issuer, "The user logs in with tokens of this issuer")
           ->excludes("--new-password-file", "--password-hash-file")
-          ->check(CLI::Validator(
-              [](const std::string& url) { return url.empty() ? "the value is empty" : ""; }, ""))
+          ->check(non_empty("value"))
           ->type_name("URL");
   const auto set = [&auth](const std::vector<std::string>& claims) {
     for (const std::string& claim : claims) {

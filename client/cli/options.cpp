@@ -35,10 +35,8 @@ constexpr const char* kExitCodes =
 void add_completion_command(CLI::App& app, std::string& shell) {
   CLI::App& completion =
       *app.add_subcommand("completion", "Print a shell completion script")->fallthrough();
-  completion.add_option("SHELL", shell, "bash, zsh or fish")
-      ->required()
-      ->check(CLI::IsMember({"bash", "zsh", "fish"}))
-      ->type_name("");
+  add_argument(completion, "SHELL", shell, "bash, zsh or fish")
+      ->check(CLI::IsMember({"bash", "zsh", "fish"}));
   completion.footer(
       "bash: source <(kvstore-client completion bash)\n"
       "zsh:  source <(kvstore-client completion zsh), after compinit\n"

@@ -212,9 +212,7 @@ void add_data_dir_commands(CLI::App& app, Options& options) {
   prune.add_flag("--dry-run", options.dry_run, "Only show what would be deleted");
   prune.add_flag("--force", options.force, "Also delete what may be the only copy of some data");
   for (CLI::App* command : {&move, &prune}) {
-    command->add_option("DIR", options.data_dir, "A data directory of kvstore or etcd")
-        ->required()
-        ->type_name("");
+    add_argument(*command, "DIR", options.data_dir, "A data directory of kvstore or etcd");
     command->callback([&options] { require(!options.data_dir.empty(), "DIR is empty"); });
   }
 }
