@@ -17,9 +17,7 @@ int run_auth_request(const Options& options, client::Client& client, Io& io,
   try {
     if (!request.body.is_null()) body = request.body.dump();
   } catch (const Json::type_error&) {
-    return fail(options, io,
-                {client::ErrorKind::kInvalidArgument, "invalid_argument",
-                 "names, labels and passwords must be UTF-8"});
+    return fail(options, io, usage_error("names, labels and passwords must be UTF-8"));
   }
   const auto response = client.auth_json(request.method, request.path, body);
   if (!response) return fail(options, io, response.error());

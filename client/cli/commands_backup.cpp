@@ -161,8 +161,7 @@ int list_all_keyspaces(const Options& options, Io& io) {
   };
   const Status listed =
       selected ? for_each_keyspace(options, *selected, io, list) : selected.status();
-  if (listed.code() == Code::kNotFound)
-    return fail(options, io, {client::ErrorKind::kNotFound, "not_found", listed.message()});
+  if (listed.code() == Code::kNotFound) return fail(options, io, not_found_error(listed.message()));
   return listed.ok() ? kExitDone : fail_locally(options, io, listed.message());
 }
 
@@ -189,8 +188,7 @@ int run_backup_list(const Options& options, client::Client&, Io& io) {
   if (!destination) return fail_locally(options, io, destination.status().message());
   const Result<backup::Contents> contents = read_backups(options, **destination);
   if (contents.status().code() == Code::kNotFound) {
-    return fail(options, io,
-                {client::ErrorKind::kNotFound, "not_found", contents.status().message()});
+    return fail(options, io, not_found_error(contents.status().message()));
   }
   if (!contents) return fail_locally(options, io, contents.status().message());
   const std::string& file = options.backup.periods_file;

@@ -261,8 +261,7 @@ int run_compact(const Options& options, client::Client& client, Io& io) {
     revision = status->revision;
   }
   if (revision == 0) {
-    return fail(options, io,
-                {client::ErrorKind::kNotFound, "not_found", "the store has no revision yet"});
+    return fail(options, io, not_found_error("the store has no revision yet"));
   }
   const auto done = client.compact(revision);
   if (!done) return fail(options, io, done.error());

@@ -28,9 +28,8 @@ client::Result<client::ListResult> export_range(const Options& options, client::
   writer.finish(/*complete=*/result.ok());
   if (!result || result->count != 0) return result;
   // `import` would refuse the empty output.
-  return client::Error{
-      client::ErrorKind::kNotFound, "not_found",
-      prefix.empty() ? "there are no keys" : "no key has the prefix '" + prefix + "'"};
+  return not_found_error(prefix.empty() ? "there are no keys"
+                                        : "no key has the prefix '" + prefix + "'");
 }
 
 int export_to_file(const Options& options, client::Client& client, Io& io) {

@@ -175,8 +175,8 @@ int list_all(const Options& options, client::Client& client, Io& io) {
 }
 
 int run_put(const Options& options, client::Client& client, Io& io) {
-  const client::Error no_value{client::ErrorKind::kInvalidArgument, "invalid_argument",
-                               "VALUE or --file is required, unless the value is piped in"};
+  const client::Error no_value =
+      usage_error("VALUE or --file is required, unless the value is piped in");
   if (!options.has_value && io.in_is_terminal) return fail(options, io, no_value);
   const auto input =
       options.file.empty() ? ValueInput::of(options.value) : ValueInput::open(options.file, io.in);

@@ -283,7 +283,7 @@ int show_leader(const Options& options, client::Client& client, Io& io) {
     if (!end && end.error().code != "compacted") return fail(options, io, end.error());
   }
   if (shown) return kExitDone;
-  return fail(options, io, {client::ErrorKind::kNotFound, "not_found", "there is no candidate"});
+  return fail(options, io, not_found_error("there is no candidate"));
 }
 
 void add_lock_options(CLI::App& lock, Options& options) {

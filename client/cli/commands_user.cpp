@@ -23,8 +23,7 @@ client::Result<std::string> ask_new_password(const std::string& user) {
   const auto second = prompt_secret("Repeat it: ", remedy);
   if (!second) return second.error();
   if (*first == *second) return *first;
-  return client::Error{client::ErrorKind::kInvalidArgument, "invalid_argument",
-                       "the two passwords differ"};
+  return usage_error("the two passwords differ");
 }
 
 // Also names the service keys that have ended with a password.  `keys` are those of other

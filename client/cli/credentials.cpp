@@ -20,10 +20,6 @@ namespace {
 
 constexpr size_t kSecretBytesMax = 16384;  // the token of an outside issuer can list many groups
 
-client::Error secret_error(std::string message) {
-  return {client::ErrorKind::kInvalidArgument, "invalid_argument", std::move(message)};
-}
-
 std::string variable(const char* name) {
   const char* value = std::getenv(name);
   return value != nullptr ? value : "";
@@ -48,7 +44,7 @@ client::Result<std::string> find_secret(std::string file, const std::string& nam
   if (file.empty()) {
     std::vector<std::string> warnings;
     const auto path = host::resolve_path(variable((name + "_FILE").c_str()), &warnings);
-    if (!path) return secret_error(name + "_FILE: " + path.status().message());
+    if (!path) return usage_error(name + "_FILE: " + path.status().message());
     for (const std::string& warning : warnings)
       io.err << "kvstore-client: " << escape(warning) << '\n';
     file = *path;
@@ -66,7 +62,7 @@ client::Result<std::string> read_secret(const std::string& path, Io& io) {
   if (path != "-") file.open(path, std::ios::binary);
   std::istream& in = path == "-" ? io.in : file;
   const std::string name = path == "-" ? "standard input" : path;
-  if (!in) return secret_error(file_error(name));
+  if (!in) return usage_error(file_error(name));
   std::string text, problem;
   // Stop at the end of the secret's line.  On standard input a value may follow, so a line of
   // blanks counts as the secret there.
@@ -75,12 +71,12 @@ client::Result<std::string> read_secret(const std::string& path, Io& io) {
     const std::string_view line = c == '\n' ? sdk::parse_secret(text, &problem).value_or("") : "";
     if (!(path == "-" ? line : sdk::trim(line)).empty()) break;
     if (text.size() > kSecretBytesMax) {
-      return secret_error(name + ": the first line is longer than 16384 bytes");
+      return usage_error(name + ": the first line is longer than 16384 bytes");
     }
   }
-  if (in.bad()) return secret_error(file_error(name));
+  if (in.bad()) return usage_error(file_error(name));
   const auto line = sdk::parse_secret(text, &problem);
-  if (!line) return secret_error(name + " " + problem);
+  if (!line) return usage_error(name + " " + problem);
   return std::string(*line);
 }
 
@@ -89,7 +85,7 @@ client::Result<std::string> prompt_secret(const std::string& prompt, const std::
   termios before{};
   if (fd < 0 || ::tcgetattr(fd, &before) != 0) {
     if (fd >= 0) ::close(fd);
-    return secret_error("there is no terminal to ask for the password: " + remedy);
+    return usage_error("there is no terminal to ask for the password: " + remedy);
   }
   // Ctrl-C ends the line instead of the process, so that the echo can be restored first.
   termios hidden = before;
@@ -104,7 +100,7 @@ client::Result<std::string> prompt_secret(const std::string& prompt, const std::
   ::close(fd);
   line.resize(got > 0 ? static_cast<size_t>(got) : 0);
   if (line.ends_with(static_cast<char>(before.c_cc[VINTR]))) std::raise(SIGINT);
-  if (line.size() < 2 || line.back() != '\n') return secret_error("no password was entered");
+  if (line.size() < 2 || line.back() != '\n') return usage_error("no password was entered");
   line.pop_back();
   return line;
 }
@@ -125,7 +121,7 @@ std::optional<client::Error> load_credentials(Options* options, Io& io) {
   }
   if (security.user.empty()) security.user = without_final_cr(variable("KVSTORE_USER"));
   if (security.user.empty()) {
-    if (wants_password) return secret_error("no user is given: pass --user or set KVSTORE_USER");
+    if (wants_password) return usage_error("no user is given: pass --user or set KVSTORE_USER");
     return std::nullopt;
   }
   auto password =

@@ -117,6 +117,14 @@ client::Error local_error(std::string message) {
   return {client::ErrorKind::kCancelled, "local_failure", std::move(message)};
 }
 
+client::Error usage_error(std::string message) {
+  return {client::ErrorKind::kInvalidArgument, "invalid_argument", std::move(message)};
+}
+
+client::Error not_found_error(std::string message) {
+  return {client::ErrorKind::kNotFound, "not_found", std::move(message)};
+}
+
 void suggest_prefix(const Options& options, Io& io) {
   if (io.progress && options.key.ends_with('/'))
     io.err << "For the keys below " << escape(options.key) << ", add --prefix.\n";

@@ -29,6 +29,8 @@ int fail(const Options& options, Io& io, const client::Error& error);
 // Like fail(), for local errors such as an unreadable file.
 int fail_locally(const Options& options, Io& io, const std::string& message);
 client::Error local_error(std::string message);
+client::Error usage_error(std::string message);
+client::Error not_found_error(std::string message);
 // The handler of a command that needs no server, so that all its errors are local.
 template <Status (*Run)(const Options&, Io&)>
 int offline(const Options& options, client::Client&, Io& io) {

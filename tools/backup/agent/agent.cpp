@@ -38,10 +38,6 @@ constexpr std::chrono::seconds kLastBaseTimeout{20};
 // A failed probe ends an agent that has just started, which one failed request must not do.
 constexpr int kProbeAttempts = 3;
 
-client::Error local_error(std::string message) {
-  return {client::ErrorKind::kRefused, "local_failure", std::move(message)};
-}
-
 // The fields of another agent's status key.
 struct HolderStatus {
   explicit HolderStatus(const std::string& value) {

@@ -18,10 +18,6 @@ constexpr std::chrono::milliseconds kListingInterval{2000};
 // Half of the default of snapshot.downloads_max.
 constexpr int kConcurrentBasesMax = 2;
 
-client::Error destination_error(const Status& why) {
-  return {client::ErrorKind::kRefused, "local_failure", why.message()};
-}
-
 // Runs the agent of one keyspace on a thread.  Only is_stopped() and monitor() are [any-thread].
 class KeyspaceWorker {
  public:
@@ -170,12 +166,12 @@ void ClusterAgent::follow(const Manifest& manifest) {
 std::optional<client::Error> ClusterAgent::check_start(const Manifest& manifest) {
   if (auto error = check_encryption(options_, *client_)) return error;
   const Result<Contents> contents = read_contents_of(*destination_, manifest.front().cluster);
-  if (!contents) return destination_error(contents.status());
+  if (!contents) return local_error(contents.status().message());
   // A worker checks only its own folder, which is empty for a new keyspace or a restored cluster.
   for (const Catalog& one : contents->clusters) {
     const bool is_current = std::ranges::count(manifest, one.cluster, &ManifestEntry::cluster) != 0;
     if (options_.key || (one.manifests.empty() && !is_current)) continue;
-    if (Status s = check_unencrypted(*destination_, one); !s.ok()) return destination_error(s);
+    if (Status s = check_unencrypted(*destination_, one); !s.ok()) return local_error(s.message());
   }
   return std::nullopt;
 }
@@ -184,7 +180,7 @@ std::optional<client::Error> ClusterAgent::check_start(const Manifest& manifest)
 // listed, so a slow agent cannot give an older manifest a higher number than another agent's.
 std::optional<client::Error> ClusterAgent::record() {
   const Result<Contents> contents = read_contents(*destination_);
-  if (!contents) return destination_error(contents.status());
+  if (!contents) return local_error(contents.status().message());
   ManifestFile file{1, tools::unix_time_ms()};
   const client::Result<Manifest> manifest = fetch();
   if (!manifest) return manifest.error();
@@ -197,7 +193,7 @@ std::optional<client::Error> ClusterAgent::record() {
   }
   if (!is_stored) {
     const Status put = put_marker(*destination_, catalog.path_of(file), encode_manifest(*manifest));
-    if (!put.ok()) return destination_error(put);
+    if (!put.ok()) return local_error(put.message());
     monitor_.log(fmt::format("stored the list of keyspaces, which has {}", manifest->size()));
   }
   recorded_ = *manifest;
@@ -287,7 +283,7 @@ std::optional<client::Error> run_cluster_agent(const AgentOptions& options, cons
   ClusterAgent agent(options, log);
   const auto metrics =
       tools::MetricsServer::start(options.metrics_address, [&] { return agent.metrics_text(); });
-  if (!metrics) return {{client::ErrorKind::kRefused, "local_failure", metrics.status().message()}};
+  if (!metrics) return local_error(metrics.status().message());
   // One more tick follows the signal, for the keyspaces that were just created or deleted.
   for (bool goes_on = true; agent.tick() && goes_on;)
     goes_on = wait(Clock::now() + std::min(tick_of(options), kListingInterval));

@@ -115,10 +115,10 @@ client::Result<History> compare_history(const Session& session, size_t server,
 
 client::Error other_history(const std::string& destination, const std::string& cluster,
                             uint64_t lost_revision) {
-  return {client::ErrorKind::kRefused, "local_failure",
-          fmt::format("the cluster has returned to an earlier state, and has lost revision {}: "
-                      "move {}/{} away, because its files are from another history",
-                      lost_revision, destination, cluster)};
+  return local_error(
+      fmt::format("the cluster has returned to an earlier state, and has lost revision {}: "
+                  "move {}/{} away, because its files are from another history",
+                  lost_revision, destination, cluster));
 }
 
 }  // namespace kvstore::backup

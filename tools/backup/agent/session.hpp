@@ -23,6 +23,10 @@ inline std::chrono::milliseconds patience_of(const AgentOptions& options) {
   return std::max<std::chrono::milliseconds>(3 * tick_of(options), std::chrono::seconds(2));
 }
 
+inline client::Error local_error(std::string message) {
+  return {client::ErrorKind::kRefused, "local_failure", std::move(message)};
+}
+
 // Reads `key` linearizably.  The result also has the revision and the id of the cluster.
 client::Result<client::TxnResult> read_current(client::Client& client,
                                                const std::string& key = std::string(kStatusPrefix));
