@@ -18,16 +18,6 @@ bool may_be_snapshot(Bytes head) {
   return head.starts_with("KVS") || etcd::Bolt::has_magic(head);
 }
 
-Result<std::string> read_archived_head(const etcd::NamedFile& file) {
-  std::string head;
-  const Status read = file.read([&](Bytes piece) {
-    head += piece.substr(0, etcd::kHeadBytes - head.size());
-    return head.size() < etcd::kHeadBytes ? Status() : Status(Code::kEnd);
-  });
-  if (!read.ok() && read.code() != Code::kEnd) return read;
-  return head;
-}
-
 Status read_up_to(size_t bytes, std::istream& in, std::string* out) {
   out->resize(bytes);
   in.read(out->data(), static_cast<std::streamsize>(bytes));
@@ -181,7 +171,7 @@ Status SnapshotInput::unpack() {
   if (!files) return files.status();
   const etcd::NamedFile* snapshot = nullptr;
   for (const etcd::NamedFile& file : *files) {
-    const Result<std::string> head = read_archived_head(file);
+    const Result<std::string> head = tools::read_head(etcd::kHeadBytes, file.read);
     if (!head) return head.status();
     if (!may_be_snapshot(*head)) continue;
     if (std::exchange(snapshot, &file) != nullptr)

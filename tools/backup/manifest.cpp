@@ -107,13 +107,10 @@ std::optional<Manifest> known_manifest(const client::ClusterStatus& status) {
 Result<Manifest> read_manifest(Destination& destination, const Catalog& catalog,
                                const ManifestFile& file) {
   const std::string path = catalog.path_of(file);
-  std::string text;
-  Status read = destination.read(path, [&](Bytes piece) {
-    text += piece.substr(0, kManifestBytesMax - text.size());
-    return Status(text.size() < kManifestBytesMax ? Code::kOk : Code::kEnd);
-  });
-  if (!read.ok() && read.code() != Code::kEnd) return read;
-  Result<Manifest> manifest = decode_manifest(text);
+  const Result<std::string> text = tools::read_head(
+      kManifestBytesMax, [&](ByteSink sink) { return destination.read(path, sink); });
+  if (!text) return text.status();
+  Result<Manifest> manifest = decode_manifest(*text);
   if (manifest && manifest->front().cluster == catalog.cluster) return manifest;
   const Status why = manifest ? corrupt("it belongs to another cluster") : manifest.status();
   return Status(why.code(), fmt::format("{}/{}: {}", destination.name(), path, why.message()));

@@ -46,6 +46,16 @@ Status read_all(int fd, const std::string& name, ByteSink sink) {
   }
 }
 
+Result<std::string> read_head(size_t bytes_max, FunctionRef<Status(ByteSink)> source) {
+  std::string head;
+  const Status read = source([&](Bytes piece) {
+    head += piece.substr(0, bytes_max - head.size());
+    return head.size() < bytes_max ? Status() : Status(Code::kEnd);
+  });
+  if (!read.ok() && read.code() != Code::kEnd) return read;
+  return head;
+}
+
 Result<ScratchFile> ScratchFile::create() {
   const std::string folder = temporary_folder();
   std::string name = "temporary file in " + folder + " (TMPDIR)";

@@ -25,6 +25,8 @@ Status file_error(const std::string& name);
 Status write_all(int fd, const std::string& name, Bytes bytes);
 // Reads a regular file from its beginning.
 Status read_all(int fd, const std::string& name, ByteSink sink);
+// Returns the first `bytes_max` bytes that `source` delivers, or all if there are fewer.
+Result<std::string> read_head(size_t bytes_max, FunctionRef<Status(ByteSink)> source);
 
 // A file in $TMPDIR that has no name, so that a crash leaves nothing behind.
 class ScratchFile {

@@ -32,14 +32,11 @@ bool is_other_key(const std::string& key_check, const seal::KeyPtr& key) {
 
 // A marker that is damaged or of a later format keeps all files.
 Result<Owner> read_owner(Destination& destination, const Catalog& catalog, const OwnerFile& file) {
-  std::string text;
-  const Status read = destination.read(catalog.path_of(file), [&](Bytes piece) {
-    text += piece.substr(0, kOwnerBytesMax - text.size());
-    return Status(text.size() < kOwnerBytesMax ? Code::kOk : Code::kEnd);
-  });
-  if (!read.ok() && read.code() != Code::kEnd) return read;
+  const Result<std::string> text = tools::read_head(
+      kOwnerBytesMax, [&](ByteSink sink) { return destination.read(catalog.path_of(file), sink); });
+  if (!text) return text.status();
   Owner owner{file.owner, std::nullopt};
-  auto marker = sdk::parse_json<nlohmann::json>(text);
+  auto marker = sdk::parse_json<nlohmann::json>(*text);
   if (!marker.is_object() || marker["format"] != kOwnerFormat) return owner;
   if (marker["key_check"].is_string()) owner.key_check = marker["key_check"].get<std::string>();
   owner.is_whole = marker["whole"] == true;
