@@ -70,12 +70,6 @@ class PocoMetricsServer final : public MetricsServer {
 
 }  // namespace
 
-std::string render_metrics(const std::string& prefix,
-                           const std::map<std::string, std::string>& labels,
-                           const std::vector<Metric>& metrics) {
-  return render_metrics(prefix, {{labels, metrics}});
-}
-
 std::string render_metrics(const std::string& prefix, const std::vector<MetricGroup>& groups) {
   using enum prometheus::MetricType;
   std::vector<prometheus::MetricFamily> families;

@@ -21,15 +21,11 @@ struct Metric {
   std::string help;
 };
 
-// Returns the text format of Prometheus.  Each metric gets the prefix and the labels.
-std::string render_metrics(const std::string& prefix,
-                           const std::map<std::string, std::string>& labels,
-                           const std::vector<Metric>& metrics);
-
 struct MetricGroup {
   std::map<std::string, std::string> labels;
   std::vector<Metric> metrics;
 };
+// Returns the text format of Prometheus.  Each metric gets the prefix and the labels of its group.
 std::string render_metrics(const std::string& prefix, const std::vector<MetricGroup>& groups);
 
 class MetricsServer {

@@ -76,7 +76,8 @@ std::vector<tools::Metric> Monitor::metrics() const {
 }
 
 std::string Monitor::metrics_text() const {
-  return tools::render_metrics("kvstore_backup_", {{"name", options_.name}}, metrics());
+  return tools::render_metrics("kvstore_backup_",
+                               {tools::MetricGroup{{{"name", options_.name}}, metrics()}});
 }
 
 }  // namespace kvstore::backup
