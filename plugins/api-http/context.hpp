@@ -1,8 +1,6 @@
 // State shared by all handlers.
 #pragma once
 
-#include <atomic>
-
 #include "exchange.hpp"
 #include "options.hpp"
 #include "params.hpp"
@@ -26,7 +24,10 @@ class Context : public api::Context {
   const StatsSampler stats;
   Tickets tickets;
   SharedTexts texts{this};
-  std::atomic<uint32_t> sync_waiters{0};  // health requests waiting for this node to catch up
+  // Health requests that wait for this node to catch up. Probes have no other limit, and must not
+  // exhaust the server.
+  static constexpr uint64_t kSyncWaitersMax = 16;
+  ConcurrencyLimit sync_waiters{kSyncWaitersMax};
 };
 
 // Returns a kvs_call with the deadline, flags and credentials of `request`, from which it borrows.

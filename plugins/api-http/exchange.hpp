@@ -8,13 +8,16 @@
 #include <string>
 #include <string_view>
 
+#include "api/concurrency_limit.hpp"
 #include "api/engine.hpp"
 #include "api/keyspace_cache.hpp"
-#include "concurrency_limit.hpp"
 #include "net/http_session.hpp"
 #include "router.hpp"
 
 namespace kvstore::http {
+
+using api::ConcurrencyLimit;
+using api::Permit;
 
 class Service;
 

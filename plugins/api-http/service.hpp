@@ -10,7 +10,6 @@
 #include <string>
 #include <utility>
 
-#include "concurrency_limit.hpp"
 #include "context.hpp"
 #include "net/metrics.hpp"
 #include "net/server_tls.hpp"

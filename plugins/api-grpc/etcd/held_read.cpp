@@ -25,20 +25,15 @@ void HeldRead::adopt(Reader* reader) {
 
 void HeldRead::release() {
   read_.close_reader();
-  if (std::exchange(has_slot_, false)) --call_.context().held_readers;
-  share_.reset();
+  slot_.release();
 }
 
 bool HeldRead::take_slot() {
-  if (has_slot_) return true;
-  Context& context = call_.context();
+  if (slot_.is_held()) return true;
   const std::string name = call_.metadata().credential + call_.metadata().principal;
   const uint64_t user = name.empty() ? 0 : std::hash<std::string>()(name);
-  const uint64_t used = ++context.held_readers;
-  has_slot_ =
-      used <= context.held_readers_max && context.held_reader_shares.admit(user, 1, used, &share_);
-  if (!has_slot_) --context.held_readers;
-  return has_slot_;
+  slot_ = api::Permit::acquire(&call_.context().held_readers, user);
+  return slot_.is_held();
 }
 
 Task<> await_client(Call& call, std::function<void()> release) {

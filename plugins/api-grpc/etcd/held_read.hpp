@@ -27,8 +27,7 @@ class HeldRead {
 
   Call& call_;
   api::LongRead read_;
-  bool has_slot_ = false;
-  sdk::FairShare::Claim share_;
+  api::Permit slot_;
 };
 
 // Waits until the next piece can be sent.  Calls `release` if the client pauses for long.  Unlike

@@ -8,8 +8,7 @@
 #include <string>
 #include <vector>
 
-#include <kvstore/sdk/fair_share.hpp>
-
+#include "api/concurrency_limit.hpp"
 #include "api/context.hpp"
 #include "api/keyspace_cache.hpp"
 #include "net/memory_charge.hpp"
@@ -75,9 +74,7 @@ class Context : public api::Context {
   EtcdMetrics* etcd_metrics = nullptr;             // null: off
   const EtcdHealthMetrics* etcd_health = nullptr;  // likewise
   // The responses that keep their reader while they wait for the client.
-  const uint64_t held_readers_max = engine.limits().readers_max / 16;
-  std::atomic<uint64_t> held_readers{0};
-  sdk::FairShare held_reader_shares{held_readers_max};
+  api::ConcurrencyLimit held_readers{engine.limits().readers_max / 16};
   api::KeyspaceCache<KeyspaceState> states{keyspaces};
   std::deque<NodeInfo> nodes;  // each belongs to one event loop
 };

@@ -1,6 +1,5 @@
 // Health, readiness and liveness routes.
 #include <algorithm>
-#include <atomic>
 #include <utility>
 #include <vector>
 
@@ -19,26 +18,8 @@ namespace {
 
 using nlohmann::ordered_json;
 
-// The default timeout and the concurrency limit for ?sync. Probes have no other limit, and must not
-// exhaust the server.
+// The default timeout for ?sync.
 constexpr uint64_t kSyncMs = 5'000;
-constexpr uint32_t kSyncWaitersMax = 16;
-
-// Holds one of the kSyncWaitersMax slots.
-class SyncSlot {
- public:
-  explicit SyncSlot(std::atomic<uint32_t>* waiters) : waiters_(waiters) {
-    if (waiters_->fetch_add(1) < kSyncWaitersMax) return;
-    waiters_->fetch_sub(1);
-    throw error_from_status(KVS_E_BUSY,
-                            "too many health requests are waiting for this node to catch up");
-  }
-  SyncSlot(const SyncSlot&) = delete;
-  ~SyncSlot() { waiters_->fetch_sub(1); }
-
- private:
-  std::atomic<uint32_t>* waiters_;
-};
 
 // The checks that a client requested.
 struct HealthPlan {
@@ -130,7 +111,11 @@ Task<> serve(Context& context, const Request& request, Exchange& exchange, Param
   if (syncs) {
     // A linearizable read opens only after the node has applied everything that was committed
     // before the request.
-    const SyncSlot slot(&context.sync_waiters);
+    const Permit slot = Permit::acquire(&context.sync_waiters, /*client=*/0);
+    if (!slot.is_held()) {
+      throw error_from_status(KVS_E_BUSY,
+                              "too many health requests are waiting for this node to catch up");
+    }
     co_await api::read_revision(exchange, call, sdk::read_options(KVS_READ_LINEARIZABLE));
     call.deadline_ns = 0;
   }

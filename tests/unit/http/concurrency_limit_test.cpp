@@ -1,13 +1,13 @@
 // Goal: the concurrency limit is never exceeded.
 // Method: acquire and release slots directly and from many threads.
-#include "concurrency_limit.hpp"
+#include "api/concurrency_limit.hpp"
 
 #include <thread>
 #include <vector>
 
 #include <doctest/doctest.h>
 
-namespace kvstore::http::concurrency_limit_test {
+namespace kvstore::api::concurrency_limit_test {
 TEST_CASE("slots are granted up to the limit and released by their owner") {
   ConcurrencyLimit slots(2);
   REQUIRE(slots.try_acquire());
@@ -62,4 +62,4 @@ TEST_CASE("concurrent threads never exceed the limit") {
   CHECK(slots.used() == 0);
 }
 
-}  // namespace kvstore::http::concurrency_limit_test
+}  // namespace kvstore::api::concurrency_limit_test

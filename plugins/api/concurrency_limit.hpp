@@ -9,7 +9,7 @@
 
 #include "net/metrics.hpp"
 
-namespace kvstore::http {
+namespace kvstore::api {
 
 // A lock-free counter of used slots, with a limit. [any-thread]
 class ConcurrencyLimit {
@@ -80,4 +80,4 @@ class Permit {
   sdk::FairShare::Claim claim_;
 };
 
-}  // namespace kvstore::http
+}  // namespace kvstore::api
