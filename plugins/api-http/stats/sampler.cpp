@@ -1,6 +1,8 @@
 #include "stats/sampler.hpp"
 
 #include <chrono>
+#include <condition_variable>
+#include <functional>
 
 #include <kvstore/sdk/keyspaces.hpp>
 
@@ -30,24 +32,19 @@ uint64_t unix_time_ms() {
 }  // namespace
 
 StatsSampler::StatsSampler(sdk::Engine engine, sdk::Host host)
-    : engine_(engine), host_(host), history_(scrape(engine), now_ms()), thread_([this] { run(); }) {
+    : engine_(engine),
+      host_(host),
+      history_(scrape(engine), now_ms()),
+      thread_(std::bind_front(&StatsSampler::run, this)) {
   ::pthread_setname_np(thread_.native_handle(), "http-stats");
-}
-
-StatsSampler::~StatsSampler() {
-  {
-    std::lock_guard lock(mutex_);
-    stopping_ = true;
-  }
-  stop_requested_.notify_one();
-  thread_.join();
 }
 
 uint64_t StatsSampler::now_ms() const {
   return host_.now_ns() / kNsPerMs;
 }
 
-void StatsSampler::run() {
+void StatsSampler::run(const std::stop_token& stop) {
+  std::condition_variable_any timer;
   std::unique_lock lock(mutex_);
   do {
     try {
@@ -57,8 +54,8 @@ void StatsSampler::run() {
     } catch (const std::exception&) {
       // The host is out of memory, busy, or too old for the verb. The next step tries again.
     }
-  } while (!stop_requested_.wait_for(lock, std::chrono::milliseconds(history_.wait_ms(now_ms())),
-                                     [this] { return stopping_; }));
+  } while (!timer.wait_for(lock, stop, std::chrono::milliseconds(history_.wait_ms(now_ms())),
+                           [&stop] { return stop.stop_requested(); }));
 }
 
 std::string StatsSampler::document(uint64_t since_ms) const {

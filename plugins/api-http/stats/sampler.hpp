@@ -2,7 +2,6 @@
 // each sample, so that other members can ask for them.
 #pragma once
 
-#include <condition_variable>
 #include <cstdint>
 #include <mutex>
 #include <string>
@@ -20,22 +19,19 @@ namespace kvstore::http {
 class StatsSampler {
  public:
   StatsSampler(sdk::Engine engine, sdk::Host host);
-  ~StatsSampler();
 
   // See StatsHistory::document(). It takes milliseconds, so do not call it on an event loop.
   std::string document(uint64_t since_ms) const;
 
  private:
   uint64_t now_ms() const;
-  void run();
+  void run(const std::stop_token& stop);
 
   const sdk::Engine engine_;
   const sdk::Host host_;
-  mutable std::mutex mutex_;  // guards history_ and stopping_
-  std::condition_variable stop_requested_;
+  mutable std::mutex mutex_;  // guards history_
   StatsHistory history_;
-  bool stopping_ = false;
-  std::thread thread_;
+  std::jthread thread_;
 };
 
 }  // namespace kvstore::http
