@@ -32,10 +32,6 @@ void append_leader(const ApiError& error, std::string* out) {
 
 }  // namespace
 
-ApiError not_supported_yet(std::string_view what) {
-  return ApiError(400, "unsupported", std::string(what).append(" is not supported"));
-}
-
 ApiError too_large(std::string_view what, uint64_t limit_bytes, std::string_view option) {
   std::string message(what);
   message.append(" exceeds the limit of ").append(std::to_string(limit_bytes)).append(" bytes (");
@@ -57,8 +53,7 @@ void append_error(const ApiError& error, std::string* out) {
   out->append(",\"committed\":");
   out->append(error.deleted ? "\"partial\"" : error.committed_unknown ? "\"unknown\"" : "\"no\"");
   if (error.deleted) {
-    out->append(",\"deleted\":");
-    append_number(*error.deleted, out);
+    append_number(",\"deleted\":", *error.deleted, out);
   }
   if (!error.leader_name.empty() || !error.leader_api_address.empty()) append_leader(error, out);
   if (!error.hosts.empty()) out->append(",\"hosts\":").append(error.hosts);

@@ -17,8 +17,6 @@ using sdk::EngineError;
 
 struct Response;
 
-// Returns a 400 error with the code "unsupported", for a feature that is not implemented.
-ApiError not_supported_yet(std::string_view what);
 ApiError too_large(std::string_view what, uint64_t limit_bytes, std::string_view option);
 
 // Adds the headers for a result that is a KVS_REPLAYED*, and none for 0.

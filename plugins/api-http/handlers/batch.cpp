@@ -57,14 +57,14 @@ class BatchResults final : public api::BatchOutcomes {
 
   void on_error(size_t index, const ApiError& error) override {
     ++failed_;
-    std::string& out = texts_[index] = "{\"status\":";
-    append_number(static_cast<uint64_t>(error.http_status), &out);
+    std::string& out = texts_[index];
+    out.clear();
+    append_number("{\"status\":", static_cast<uint64_t>(error.http_status), &out);
     if (error.replayed != 0) out.append(",\"replayed\":true");
     out.append(",\"op\":\"").append(ops_[index].op.type->name).append("\",\"error\":");
     append_error(error, &out);
     if (error.current_revision) {
-      out.append(",\"current_revision\":");
-      append_number(*error.current_revision, &out);
+      append_number(",\"current_revision\":", *error.current_revision, &out);
     }
     out.push_back('}');
   }
@@ -81,12 +81,9 @@ class BatchResults final : public api::BatchOutcomes {
     out.append("{\"results\":[");
     for (const std::string& text : texts_) out.append(text).push_back(',');
     out.back() = ']';
-    out.append(",\"succeeded\":");
-    append_number(texts_.size() - failed_, &out);
-    out.append(",\"failed\":");
-    append_number(failed_, &out);
-    out.append(",\"revision\":");
-    append_number(summary.revision, &out);
+    append_number(",\"succeeded\":", texts_.size() - failed_, &out);
+    append_number(",\"failed\":", failed_, &out);
+    append_number(",\"revision\":", summary.revision, &out);
     out.append("}\n");
     return response;
   }

@@ -24,8 +24,7 @@ Response history_response(const Context& context, const Reader& reader,
     if (count++ != 0) out.push_back(',');
     append_change_object(event, (options.flags & KVS_OP_KEYS_ONLY) == 0, &out);
   });
-  out.append("],\"oldest_revision\":");
-  append_number(page.oldest_revision, &out);
+  append_number("],\"oldest_revision\":", page.oldest_revision, &out);
   append_page_end(reader.revision(), count,
                   api::make_cursor(context.engine.table(), reader.revision(), page.cursor), &out);
   response.revision = reader.revision();

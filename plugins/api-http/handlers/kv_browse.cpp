@@ -49,10 +49,9 @@ class BrowsePage {
     }
     out_.push_back(']');
     if (!plan_.contains.empty()) {
-      out_.append(",\"scanned\":");
-      append_number(examined_keys_, &out_);
+      append_number(",\"scanned\":", examined_keys_, &out_);
     }
-    if (plan_.counts) append_count(",\"total\":", plan_.range);
+    if (plan_.counts) append_number(",\"total\":", reader_.count(plan_.range.to_abi()), &out_);
     const uint64_t revision = reader_.revision();
     append_page_end(revision, count_, more ? plan_.cursor_after(last_, revision) : "", &out_);
     Response response;
@@ -129,11 +128,6 @@ class BrowsePage {
     return sdk::view(item.value).substr(0, plan_.keys_only ? preview_bytes() : item.value.len);
   }
 
-  void append_count(std::string_view member, const KeyRange& range) {
-    out_.append(member);
-    append_number(reader_.count(range.to_abi()), &out_);
-  }
-
   void begin_item(uint64_t bytes) {
     out_.append(count_++ == 0 ? "{" : ",{");
     page_bytes_ += bytes;
@@ -147,7 +141,7 @@ class BrowsePage {
       keys.lower = std::max(keys.lower, plan_.range.lower);
       if (plan_.range.upper && plan_.range.upper->starts_with(last_))
         keys.upper = plan_.range.upper;
-      append_count(",\"keys\":", keys);
+      append_number(",\"keys\":", reader_.count(keys.to_abi()), &out_);
     }
     out_.push_back('}');
   }
@@ -157,8 +151,7 @@ class BrowsePage {
     begin_item(last_.size() + listed_value(item).size());
     append_item_members(item, !plan_.keys_only, &out_);
     if (plan_.keys_only) {
-      out_.append(",\"value_bytes\":");
-      append_number(item.value_bytes, &out_);
+      append_number(",\"value_bytes\":", item.value_bytes, &out_);
     }
     if (preview_bytes() != 0 && !is_value_external(item)) {
       out_.append(",\"preview\":\"");

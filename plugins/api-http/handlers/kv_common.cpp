@@ -43,19 +43,14 @@ std::string request_id_of(const Request& request) {
 }
 
 void append_versions(const kvs_item& item, std::string* out) {
-  out->append(",\"create_revision\":");
-  append_number(item.create_revision, out);
-  out->append(",\"mod_revision\":");
-  append_number(item.mod_revision, out);
-  out->append(",\"version\":");
-  append_number(item.version, out);
+  append_number(",\"create_revision\":", item.create_revision, out);
+  append_number(",\"mod_revision\":", item.mod_revision, out);
+  append_number(",\"version\":", item.version, out);
   if (item.lease != 0) {
-    out->append(",\"lease\":");
-    append_number(item.lease, out);
+    append_number(",\"lease\":", item.lease, out);
   }
   if (item.ttl_ms != 0) {
-    out->append(",\"ttl_ms\":");
-    append_number(item.ttl_ms, out);
+    append_number(",\"ttl_ms\":", item.ttl_ms, out);
   }
 }
 
@@ -68,8 +63,7 @@ void append_item(const kvs_item& item, bool with_value, std::string* out) {
 void append_item_members(const kvs_item& item, bool with_value, std::string* out) {
   append_key(sdk::view(item.key), out);
   if (with_value && is_value_external(item)) {
-    out->append(",\"value\":null,\"value_bytes\":");
-    append_number(item.value_bytes, out);
+    append_number(",\"value\":null,\"value_bytes\":", item.value_bytes, out);
   } else if (with_value) {
     out->append(",\"value\":\"");
     sdk::base64_append(sdk::view(item.value), out);

@@ -156,10 +156,8 @@ Response count_response(const Context& context, ListPlan plan, const Reader& rea
     append_end_line(reader.revision(), count, "", &response.body);
     return response;
   }
-  response.body.append("{\"count\":");
-  append_number(count, &response.body);
-  response.body.append(",\"revision\":");
-  append_number(reader.revision(), &response.body);
+  append_number("{\"count\":", count, &response.body);
+  append_number(",\"revision\":", reader.revision(), &response.body);
   response.body.append("}\n");
   return response;
 }
@@ -194,6 +192,15 @@ Task<> handle_kv_list(Context& context, const Request& request, Exchange& exchan
   co_await page;
 }
 
+void append_count_and_cursor(uint64_t count, const std::string& cursor, std::string* out) {
+  append_number(",\"count\":", count, out);
+  out->append(",\"more\":").append(cursor.empty() ? "false" : "true");
+  if (!cursor.empty()) {
+    out->append(",\"cursor\":");
+    append_json_string(cursor, out);
+  }
+}
+
 }  // namespace
 
 std::string ListPlan::cursor_after(std::string_view last_key, uint64_t revision) const {
@@ -207,15 +214,15 @@ void check_deadline(const Context& context, uint64_t deadline_ns) {
 
 void append_page_end(uint64_t revision, uint64_t count, const std::string& cursor,
                      std::string* out) {
-  out->append(",\"count\":");
-  append_number(count, out);
-  out->append(",\"more\":").append(cursor.empty() ? "false" : "true");
-  if (!cursor.empty()) {
-    out->append(",\"cursor\":");
-    append_json_string(cursor, out);
-  }
-  out->append(",\"revision\":");
-  append_number(revision, out);
+  append_count_and_cursor(count, cursor, out);
+  append_number(",\"revision\":", revision, out);
+  out->append("}\n");
+}
+
+void append_end_line(uint64_t revision, uint64_t count, const std::string& cursor,
+                     std::string* out) {
+  append_number("{\"end\":true,\"revision\":", revision, out);
+  append_count_and_cursor(count, cursor, out);
   out->append("}\n");
 }
 

@@ -57,13 +57,10 @@ struct RangeProgress {
     response.term = term;
     if (all_replayed) add_replayed_headers(KVS_REPLAYED, &response);
     std::string& out = response.body;
-    out.append("{\"deleted\":");
-    append_number(deleted, &out);
+    append_number("{\"deleted\":", deleted, &out);
     out.append(",\"more\":").append(may_be_more ? "true" : "false");
-    out.append(",\"transactions\":");
-    append_number(transactions, &out);
-    out.append(",\"revision\":");
-    append_number(revision, &out);
+    append_number(",\"transactions\":", transactions, &out);
+    append_number(",\"revision\":", revision, &out);
     out.append("}\n");
     return response;
   }

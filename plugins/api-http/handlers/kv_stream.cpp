@@ -102,20 +102,6 @@ class LineSource {
 
 }  // namespace
 
-void append_end_line(uint64_t revision, uint64_t count, const std::string& cursor,
-                     std::string* out) {
-  out->append("{\"end\":true,\"revision\":");
-  append_number(revision, out);
-  out->append(",\"count\":");
-  append_number(count, out);
-  out->append(",\"more\":").append(cursor.empty() ? "false" : "true");
-  if (!cursor.empty()) {
-    out->append(",\"cursor\":");
-    append_json_string(cursor, out);
-  }
-  out->append("}\n");
-}
-
 Task<> stream_list(Exchange& exchange, kvs_call call, ListPlan* plan, uint64_t search_ns) {
   api::LongRead read(exchange, plan->read);
   Response response;

@@ -107,7 +107,8 @@ api::KeyTxn parse_write(uint32_t kind, std::string_view key, const Request& requ
   if (request.head.has("If-Match")) {
     const EntityTags tags = entity_tags("If-Match", request.head.get("If-Match"));
     if (tags.weak) throw bad_request("If-Match: a weak entity tag never matches");
-    if (tags.revisions.size() > 1) throw not_supported_yet("If-Match with several entity tags");
+    if (tags.revisions.size() > 1)
+      throw ApiError(400, "unsupported", "If-Match with several entity tags is not supported");
     tags.any ? txn.require_present() : txn.require_revision(tags.revisions[0]);
   }
   if (request.head.has("If-None-Match")) {
@@ -133,8 +134,7 @@ Response put_response(const kvs_result& result, std::string_view key, bool want_
   out.reserve(128 + key.size());
   out.push_back('{');
   append_key(key, &out);
-  out.append(",\"revision\":");
-  append_number(result.revision, &out);
+  append_number(",\"revision\":", result.revision, &out);
   append_versions(*item, &out);
   append_previous(result, want_previous, &out);
   out.append("}\n");
@@ -148,10 +148,8 @@ Response delete_response(const kvs_result& result, std::string_view key, bool wa
   std::string& out = response.body;
   out.push_back('{');
   append_key(key, &out);
-  out.append(",\"deleted\":");
-  append_number(result.op_count == 0 ? 0 : result.ops[0].count, &out);
-  out.append(",\"revision\":");
-  append_number(result.revision, &out);
+  append_number(",\"deleted\":", result.op_count == 0 ? 0 : result.ops[0].count, &out);
+  append_number(",\"revision\":", result.revision, &out);
   append_previous(result, want_previous, &out);
   out.append("}\n");
   return response;

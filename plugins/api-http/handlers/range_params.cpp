@@ -46,9 +46,7 @@ Target parse_target(const Context& context, const Params& params) {
     target.key = *key;
     return target;
   }
-  target.range = KeyRange::of_prefix(prefix == nullptr ? std::string() : *prefix);
-  if (start != nullptr) target.range.lower = *start;
-  if (end != nullptr && !end->empty()) target.range.upper = *end;
+  target.range = parse_range(context, params);
   return target;
 }
 

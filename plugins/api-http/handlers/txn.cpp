@@ -25,8 +25,7 @@ Response txn_response(const TxnDocument& document, const kvs_result& result) {
   ValueBudget budget(kTxnValueBytesMax);
   std::string& out = response.body;
   out.append("{\"succeeded\":").append(succeeded ? "true" : "false");
-  out.append(",\"revision\":");
-  append_number(result.revision, &out);
+  append_number(",\"revision\":", result.revision, &out);
   out.append(",\"results\":[");
   for (size_t i = 0; i < ops.size(); ++i) {
     out.append(i == 0 ? "{" : ",{");

@@ -18,11 +18,6 @@ void append_budgeted(const kvs_item& item, bool with_value, ValueBudget* budget,
   append_item(without, true, out);
 }
 
-void append_number_field(const char* field, uint64_t number, std::string* out) {
-  out->append(",\"").append(field).append("\":");
-  append_number(number, out);
-}
-
 void append_items(const char* field, const kvs_op_result& result, uint64_t count, bool with_value,
                   ValueBudget* budget, std::string* out) {
   out->append(",\"").append(field).append("\":[");
@@ -47,13 +42,13 @@ void append_single(const char* field, const kvs_op_result& result, bool with_val
 void append_range(const OpSpec& op, const kvs_op_result& result, bool omitted, ValueBudget* budget,
                   std::string* out) {
   if (op.has(KVS_OP_COUNT_ONLY)) {
-    append_number_field("count", result.count, out);
+    append_number(",\"count\":", result.count, out);
     return;
   }
   const uint64_t found = omitted ? result.count : result.item_count;
   const uint64_t count = op.limit == 0 ? found : std::min(found, op.limit);
   if (!omitted) append_items("items", result, count, !op.has(KVS_OP_KEYS_ONLY), budget, out);
-  append_number_field("count", count, out);
+  append_number(",\"count\":", count, out);
   out->append(",\"more\":").append(count < found ? "true" : "false");
 }
 
@@ -89,17 +84,17 @@ void append_op_result(const OpSpec& op, const kvs_result& whole, size_t index, V
   out->append("\"op\":\"").append(op.type->name).push_back('"');
   switch (op.type->output) {
     case OpType::Output::kModRevision:
-      append_number_field("mod_revision", whole.revision, out);
+      append_number(",\"mod_revision\":", whole.revision, out);
       break;
     case OpType::Output::kDeleted:
-      append_number_field("deleted", result.count, out);
+      append_number(",\"deleted\":", result.count, out);
       break;
     case OpType::Output::kItem:
       if (!omitted) append_single("item", result, with_value, budget, out);
       break;
     case OpType::Output::kItems:
       append_range(op, result, omitted, budget, out);
-      if (op.has(KVS_OP_TOTAL)) append_number_field("total", result.count, out);
+      if (op.has(KVS_OP_TOTAL)) append_number(",\"total\":", result.count, out);
       break;
   }
   if (omitted) {

@@ -299,9 +299,7 @@ Response WatchStream::document() {
   // Clients trust the header, so it must not repeat a start that they have put in the future.
   response.revision = revision_ == future_revision_ ? local_revision_ : revision_;
   taken_bytes_ = texts_.empty() ? 0 : 1;  // the first comma
-  text_ = "],\"revision\":";
-  append_number(revision_, &text_);
-  text_.append("}\n");
+  text_ = "],\"revision\":" + std::to_string(revision_) + "}\n";
   response.body = "{\"events\":[";
   while (unsent_bytes() != 0 && unsent_bytes() <= kSharedPieceBytes)
     response.body.append(take_text());

@@ -13,8 +13,8 @@ constexpr size_t kTagsMax = 16;
 }  // namespace
 
 std::string etag_of(uint64_t mod_revision) {
-  std::string tag(1, '"');
-  append_number(mod_revision, &tag);
+  std::string tag;
+  append_number("\"", mod_revision, &tag);
   tag.push_back('"');
   return tag;
 }

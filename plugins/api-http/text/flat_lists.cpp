@@ -90,36 +90,33 @@ bool FlatObject::is_string(std::string_view name) const {
   });
 }
 
-std::optional<JsonScalar> FlatObject::take(std::string_view name) {
+std::optional<JsonScalar> FlatObject::take(std::string_view name, JsonScalar::Kind kind,
+                                           const char* rule) {
   for (auto it = fields_.begin(); it != fields_.end(); ++it) {
     if (it->first != name) continue;
     JsonScalar value = std::move(it->second);
     fields_.erase(it);
+    if (value.kind != kind) throw error(name, rule);
     return value;
   }
   return std::nullopt;
 }
 
 std::optional<std::string> FlatObject::take_string(std::string_view name) {
-  auto value = take(name);
+  auto value = take(name, JsonScalar::Kind::kString, "must be a string");
   if (!value) return std::nullopt;
-  if (value->kind != JsonScalar::Kind::kString) throw error(name, "must be a string");
   return std::move(value->text);
 }
 
 std::optional<uint64_t> FlatObject::take_unsigned(std::string_view name) {
-  const auto value = take(name);
+  const auto value = take(name, JsonScalar::Kind::kUnsigned, "must be a non-negative integer");
   if (!value) return std::nullopt;
-  if (value->kind != JsonScalar::Kind::kUnsigned) {
-    throw error(name, "must be a non-negative integer");
-  }
   return value->number;
 }
 
 std::optional<bool> FlatObject::take_boolean(std::string_view name) {
-  const auto value = take(name);
+  const auto value = take(name, JsonScalar::Kind::kBoolean, "must be true or false");
   if (!value) return std::nullopt;
-  if (value->kind != JsonScalar::Kind::kBoolean) throw error(name, "must be true or false");
   return value->boolean;
 }
 

@@ -37,7 +37,7 @@ class FlatObject {
   ApiError error(std::string_view field, std::string_view what) const;
 
  private:
-  std::optional<JsonScalar> take(std::string_view name);
+  std::optional<JsonScalar> take(std::string_view name, JsonScalar::Kind kind, const char* rule);
 
   std::string path_;
   std::vector<std::pair<std::string, JsonScalar>> fields_;

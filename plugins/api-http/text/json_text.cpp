@@ -49,7 +49,8 @@ void append_json_string(std::string_view text, std::string* out) {
   out->push_back('"');
 }
 
-void append_number(uint64_t n, std::string* out) {
+void append_number(std::string_view before, uint64_t n, std::string* out) {
+  out->append(before);
   char digits[20];
   out->append(std::string_view(digits, std::to_chars(digits, digits + sizeof digits, n).ptr));
 }

@@ -11,7 +11,8 @@ namespace kvstore::http {
 // arbitrary bytes.
 void append_json_string(std::string_view text, std::string* out);
 
-void append_number(uint64_t n, std::string* out);
+// Appends `before`, such as `,"count":`, and then the number.
+void append_number(std::string_view before, uint64_t n, std::string* out);
 
 // Appends `"key":"..."`, or `"key_base64":"..."` when the bytes are not UTF-8.
 void append_key(std::string_view key, std::string* out);

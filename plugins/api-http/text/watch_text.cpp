@@ -15,31 +15,28 @@ std::string_view type_of(const kvs_event& event) {
 
 void append_origin(const kvs_origin& origin, std::string* out) {
   if (origin.time_ms != 0) {
-    out->append(",\"time_ms\":");
-    append_number(origin.time_ms, out);
+    append_number(",\"time_ms\":", origin.time_ms, out);
   }
   if (origin.user.len != 0) {
     out->append(",\"user\":");
     append_json_string(to_utf8(sdk::view(origin.user)), out);
   }
   if (origin.user_id != 0) {
-    out->append(",\"user_id\":");
-    append_number(origin.user_id, out);
+    append_number(",\"user_id\":", origin.user_id, out);
   }
   if ((origin.flags & KVS_ORIGIN_EXPIRED) != 0) out->append(",\"expired\":true");
 }
 
 void append_id(uint64_t revision, std::string* out) {
-  out->append("id: ");
-  append_number(revision, out);
+  append_number("id: ", revision, out);
   out->push_back('\n');
 }
 
 }  // namespace
 
 void append_change_object(const kvs_event& event, bool with_values, std::string* out) {
-  out->append("{\"type\":\"").append(type_of(event)).append("\",\"revision\":");
-  append_number(event.revision, out);
+  out->append("{\"type\":\"").append(type_of(event));
+  append_number("\",\"revision\":", event.revision, out);
   out->push_back(',');
   if (event.kind == KVS_EVENT_PUT) {
     append_item_members(event.now, with_values, out);
@@ -71,13 +68,11 @@ void append_progress(WatchFormat format, uint64_t revision, std::string* out) {
   if (format == WatchFormat::kEvents) {
     out->append("event: progress\n");
     append_id(revision, out);
-    out->append("data: {\"revision\":");
-    append_number(revision, out);
+    append_number("data: {\"revision\":", revision, out);
     out->append("}\n\n");
     return;
   }
-  out->append("{\"type\":\"progress\",\"revision\":");
-  append_number(revision, out);
+  append_number("{\"type\":\"progress\",\"revision\":", revision, out);
   out->append("}\n");
 }
 
@@ -94,8 +89,7 @@ void append_watch_end(WatchFormat format, const ApiError& error, uint64_t resume
   std::string document = error_response(error).body;  // {"error":{...}} and a newline
   document.resize(document.size() - 2);
   if (resume_from != 0) {
-    document.append(",\"resume_from\":");
-    append_number(resume_from, &document);
+    append_number(",\"resume_from\":", resume_from, &document);
   }
   document.push_back('}');
   if (format == WatchFormat::kEvents) {
