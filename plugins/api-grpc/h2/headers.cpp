@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <kvstore/sdk/text/ascii.hpp>
+
 namespace kvstore::grpc::h2 {
 namespace {
 
@@ -22,13 +24,9 @@ std::optional<uint64_t> parse_timeout_ns(std::string_view text) {
   constexpr uint64_t kCenturyNs = kHourNs * 24 * 365 * 100;
   if (text.size() < 2 || text.size() > kTimeoutDigitsMax + 1) return std::nullopt;
   const size_t unit = kUnits.find(text.back());
-  if (unit == std::string_view::npos) return std::nullopt;
-  uint64_t count = 0;
-  for (const char digit : text.substr(0, text.size() - 1)) {
-    if (digit < '0' || digit > '9') return std::nullopt;
-    count = count * 10 + static_cast<uint64_t>(digit - '0');
-  }
-  return std::min(count, kCenturyNs / kUnitNs[unit]) * kUnitNs[unit];
+  const auto count = sdk::parse_number<uint64_t>(text.substr(0, text.size() - 1));
+  if (unit == std::string_view::npos || !count) return std::nullopt;
+  return std::min(*count, kCenturyNs / kUnitNs[unit]) * kUnitNs[unit];
 }
 
 std::string encode_status_message(std::string_view message) {

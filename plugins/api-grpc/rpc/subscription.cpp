@@ -365,12 +365,4 @@ Task<std::optional<ChangeBatch>> Subscription::poll() {
   co_return std::move(batch);
 }
 
-Task<ChangeBatch> Subscription::next() {
-  while (true) {
-    std::optional<ChangeBatch> batch = co_await poll();
-    if (batch) co_return std::move(*batch);
-    co_await call_.wait();
-  }
-}
-
 }  // namespace kvstore::grpc

@@ -97,19 +97,16 @@ class SubscriptionSet {
 // A single watch.  See SubscriptionSet.
 class Subscription {
  public:
-  Subscription(Call& call, const kvs_range& range, uint64_t from_revision, uint32_t flags = 0)
-      : call_(call), set_(call) {
+  Subscription(Call& call, const kvs_range& range, uint64_t from_revision, uint32_t flags)
+      : set_(call) {
     set_.open(0, range, from_revision, flags);
   }
 
   // Returns the next batch, or nothing if the handler should wait().  After a compaction, throws
   // EngineError(COMPACTED) with compacted_revision.
   Task<std::optional<ChangeBatch>> poll();
-  // Waits for the next batch.  Throws like poll() and Call::wait().
-  Task<ChangeBatch> next();
 
  private:
-  Call& call_;
   SubscriptionSet set_;
 };
 
