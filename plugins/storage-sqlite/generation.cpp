@@ -46,12 +46,7 @@ uint64_t meta_sum(uint64_t id, uint64_t a, uint64_t b, std::string_view blob) {
 }
 
 void put_meta(Statement& s, uint64_t id, uint64_t a, uint64_t b, std::string_view blob) {
-  s.bind(1, id);
-  s.bind(2, a);
-  s.bind(3, b);
-  s.bind(4, blob);
-  s.bind(5, meta_sum(id, a, b, blob));
-  s.run();
+  s.run_with(id, a, b, blob, meta_sum(id, a, b, blob));
 }
 
 // Leaves the statement on its row; the caller resets it.
@@ -266,8 +261,7 @@ kvs_status Generation::get_many(uint32_t table, std::span<const kvs_slice> keys,
   for (size_t i = 0; i < keys.size(); ++i) {
     Resetter resetter(select_value_);
     const std::string_view key = sdk::view(keys[i]);
-    select_value_.bind(1, static_cast<uint64_t>(table));
-    select_value_.bind(2, key);
+    select_value_.bind_all(table, key);
     std::optional<std::string_view> value;
     if (select_value_.step()) value = select_value_.bytes(0);
     if (value && select_value_.number(1) != pair_sum(table, key, *value))

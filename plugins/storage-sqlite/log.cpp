@@ -48,12 +48,7 @@ uint64_t meta_sum(uint64_t id, const MetaRecord& m) {
 }
 
 void put_meta(Statement& statement, uint64_t id, const MetaRecord& m) {
-  statement.bind(1, id);
-  statement.bind(2, m.a);
-  statement.bind(3, m.b);
-  statement.bind(4, m.c);
-  statement.bind(5, meta_sum(id, m));
-  statement.run();
+  statement.run_with(id, m.a, m.b, m.c, meta_sum(id, m));
 }
 
 // `statement` must be prepared from kSelectLogMeta.
@@ -193,9 +188,7 @@ void Log::transact_and_sweep(uint64_t count_max, uint64_t base_index, const Chan
   const bool is_swept = sdk::unless_damaged([&] {
     writer_->transact([&] {
       change();
-      delete_range_.bind(1, sweep_from_);
-      delete_range_.bind(2, end);
-      delete_range_.run();
+      delete_range_.run_with(sweep_from_, end);
     });
   });
   if (!is_swept) writer_->transact(change);
@@ -205,12 +198,7 @@ void Log::transact_and_sweep(uint64_t count_max, uint64_t base_index, const Chan
 void Log::insert_entries(const kvs_log_write& w) {
   for (uint64_t i = 0; i < w.entry_count; ++i) {
     const kvs_entry& e = w.entries[i];
-    insert_.bind(1, e.id.index);
-    insert_.bind(2, e.id.term);
-    insert_.bind(3, static_cast<uint64_t>(e.kind));
-    insert_.bind(4, static_cast<uint64_t>(e.crc32c));
-    insert_.bind(5, sdk::view(e.data));
-    insert_.run();
+    insert_.run_with(e.id.index, e.id.term, e.kind, e.crc32c, sdk::view(e.data));
   }
 }
 
@@ -226,10 +214,7 @@ void Log::write(const kvs_log_write& w) {
   writer_->set_full_sync(sync);
   transact_and_sweep(kSweepPerWrite + 2 * w.entry_count, base_.index, [&] {
     if (sets_hard) store_hard_state(w.hard);
-    if (truncates) {
-      truncate_.bind(1, w.truncate_from);
-      truncate_.run();
-    }
+    if (truncates) truncate_.run_with(w.truncate_from);
     insert_entries(w);
     // A transaction without changes would not be synced.
     if (sync && !sets_hard && w.entry_count == 0)

@@ -6,11 +6,6 @@ namespace {
 // With a short key, a value of this size fits the 1002 bytes that a row may use in a 4 KiB page.
 constexpr size_t kSmallValueBytesMax = 960;
 
-void bind_key(Statement& s, uint64_t table, std::string_view key) {
-  s.bind(1, table);
-  s.bind(2, key);
-}
-
 }  // namespace
 
 uint64_t pair_sum(uint64_t table, std::string_view key, std::string_view value) {
@@ -40,52 +35,41 @@ PairWriter::PairWriter(Connection& connection)
 
 void PairWriter::put(uint64_t table, std::string_view key, std::string_view value) {
   if (value.size() > kSmallValueBytesMax) return put_large(table, key, value);
-  bind_key(put_small_, table, key);
-  put_small_.bind(3, value);
-  put_small_.bind(4, pair_sum(table, key, value));
-  put_small_.run();
+  put_small_.run_with(table, key, value, pair_sum(table, key, value));
   if (connection_.changed_rows()) return;
   erase_large(table, key);
   put_small_.run();
 }
 
 void PairWriter::erase(uint64_t table, std::string_view key) {
-  bind_key(delete_small_, table, key);
-  delete_small_.run();
+  delete_small_.run_with(table, key);
   if (!connection_.changed_rows()) erase_large(table, key);
 }
 
 void PairWriter::erase_range(uint64_t table, std::string_view begin, std::string_view end) {
   RangeDelete& range = end.empty() ? delete_from_ : delete_between_;
   for (Statement* s : {&range.large_values, &range.pairs}) {
-    bind_key(*s, table, begin);
+    s->bind_all(table, begin);
     if (!end.empty()) s->bind(3, end);
     s->run();
   }
 }
 
 void PairWriter::put_large(uint64_t table, std::string_view key, std::string_view value) {
-  put_large_.bind(1, large_id(table, key).value_or(0));
-  put_large_.bind(2, value);
-  put_large_.run();
-  bind_key(put_reference_, table, key);
-  put_reference_.bind(3, connection_.last_rowid());
-  put_reference_.bind(4, pair_sum(table, key, value));
-  put_reference_.run();
+  put_large_.run_with(large_id(table, key).value_or(0), value);
+  put_reference_.run_with(table, key, connection_.last_rowid(), pair_sum(table, key, value));
 }
 
 void PairWriter::erase_large(uint64_t table, std::string_view key) {
   const std::optional<uint64_t> id = large_id(table, key);
   if (!id.has_value()) return;
-  delete_large_.bind(1, *id);
-  delete_large_.run();
-  bind_key(delete_reference_, table, key);
-  delete_reference_.run();
+  delete_large_.run_with(*id);
+  delete_reference_.run_with(table, key);
 }
 
 std::optional<uint64_t> PairWriter::large_id(uint64_t table, std::string_view key) {
   Resetter resetter(select_reference_);
-  bind_key(select_reference_, table, key);
+  select_reference_.bind_all(table, key);
   if (!select_reference_.step()) return std::nullopt;
   return select_reference_.number(0);
 }

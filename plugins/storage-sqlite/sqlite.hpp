@@ -37,10 +37,20 @@ class Statement {
 
   void bind(int parameter, uint64_t v);
   void bind(int parameter, std::string_view bytes);
+  // Binds the parameters from 1 on.
+  void bind_all(const auto&... values) {
+    int parameter = 0;
+    (bind(++parameter, values), ...);
+  }
   // Advances to the next row.  Returns false if there is none.
   bool step();
   // Executes a statement that returns no rows, and resets it.
   void run();
+  // The same, after bind_all().
+  void run_with(const auto&... values) {
+    bind_all(values...);
+    run();
+  }
   void reset() noexcept;
   uint64_t number(int column) const;
   std::string_view bytes(int column) const;

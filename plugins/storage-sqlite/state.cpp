@@ -106,8 +106,7 @@ sdk::Applied View::applied() {
 kvs_status View::get(uint32_t table, std::string_view key, sdk::ValueSink out) {
   Statement& select = lease_->select_value();
   Resetter resetter(select);
-  select.bind(1, static_cast<uint64_t>(table));
-  select.bind(2, key);
+  select.bind_all(table, key);
   if (!select.step()) {
     check_neighbours(table, key);
     return KVS_E_NOT_FOUND;
@@ -123,8 +122,7 @@ void View::check_neighbours(uint32_t table, std::string_view key) {
   for (const bool is_before : {false, true}) {
     const ScanShape shape{is_before, is_before};
     Statement scan = reader().acquire_scan(shape);
-    scan.bind(1, static_cast<uint64_t>(table));
-    scan.bind(2, is_before ? std::string_view("") : key);
+    scan.bind_all(table, is_before ? std::string_view("") : key);
     if (is_before) scan.bind(3, key);
     if (scan.step() && scan.number(2) != pair_sum(table, scan.bytes(0), scan.bytes(1))) {
       const std::string damaged(scan.bytes(0));
@@ -141,8 +139,7 @@ Iter::Iter(View& view, const sdk::Range& range)
       range_(range),
       shape_{range.reverse, range.upper.has_value(), view.salvages() && range.keys_only},
       scan_(view.reader().acquire_scan(shape_)) {
-  scan_.bind(1, static_cast<uint64_t>(range.table));
-  scan_.bind(2, std::string_view(range.lower));
+  scan_.bind_all(range.table, std::string_view(range.lower));
   if (range.upper) scan_.bind(3, std::string_view(*range.upper));
   has_row_ = scan_.step();
 }
