@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <optional>
+#include <sstream>
 
 #include <kvstore/sdk/text/ascii.hpp>
 #include <kvstore/sdk/text/utf8.hpp>
@@ -106,16 +107,6 @@ struct Setting {
   Origin origin;
 };
 
-std::vector<std::string> split(const std::string& text, char separator) {
-  std::vector<std::string> parts;
-  for (size_t begin = 0; begin <= text.size();) {
-    size_t end = std::min(text.find(separator, begin), text.size());
-    if (end > begin) parts.push_back(text.substr(begin, end - begin));
-    begin = end + 1;
-  }
-  return parts;
-}
-
 // Trims KEY=VALUE.  Keeps the blanks after a path that exists with them, because it may hold data.
 std::string trim_assignment(const std::string& text) {
   const std::string_view trimmed = sdk::trim(text);
@@ -149,7 +140,8 @@ class Settings {
       all.push_back({"--set", text, Origin::kFlag});
     }
     const char* const list = environment_("KVSTORE_SET");
-    for (const std::string& part : split(list != nullptr ? list : "", ';')) {
+    std::istringstream parts(list != nullptr ? list : "");
+    for (std::string part; std::getline(parts, part, ';');) {
       const std::string text = trim_assignment(part);
       if (!text.empty()) all.push_back({"KVSTORE_SET", text, Origin::kEnvironment});
     }

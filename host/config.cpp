@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <cstring>
 #include <filesystem>
 #include <fstream>
@@ -107,20 +106,13 @@ Status expand(Json* document, const std::string& source) {
   return Status();
 }
 
-// Validates against the schema.  Prefixes the error ("/raft: ...") with `source`.
-Status check_document(const Json& document, const std::string& source) {
-  Status status = schema().check(document, "");
-  if (!status.ok()) return bad(source, status.message());
-  return Status();
-}
-
 // Converts the units of a partial document and validates it.  Other sources may supply the missing
 // keys.
 Status check_part(Json* part, const std::string& source) {
   if (Status s = read_units(schema().json(), "", part); !s.ok()) return bad(source, s.message());
   Json document = *part;
   if (document.is_object() && !document.contains("node_id")) document["node_id"] = "unnamed";
-  if (Status status = check_document(document, source); !status.ok()) return status;
+  if (Status s = schema().check(document, ""); !s.ok()) return bad(source, s.message());
   Status each = check_each(read_config(document));
   return each.ok() ? Status() : bad(source, each.message());
 }
@@ -132,9 +124,8 @@ Result<Json*> locate(Json* at, const std::string& path) {
   while (std::getline(steps, step, '.')) {
     if (step.empty()) return Status(Code::kInvalid, "the key has an empty component");
     if (at->is_array()) {
-      size_t index = 0;
-      auto [end, error] = std::from_chars(step.data(), step.data() + step.size(), index);
-      if (error != std::errc() || end != step.data() + step.size() || index > at->size()) {
+      const size_t index = sdk::parse_number<size_t>(step).value_or(SIZE_MAX);
+      if (index > at->size()) {
         return Status(Code::kInvalid, "\"" + step + "\" is not an index in 0.." +
                                           std::to_string(at->size()) + " for this list");
       }

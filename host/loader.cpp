@@ -119,7 +119,7 @@ PluginInfo describe(const fs::path& path, const kvs_plugin_manifest& m) {
   info.abi_minor = m.abi_minor;
   for (uint32_t i = 0; i < m.interface_count; ++i) {
     const kvs_interface_ref& one = m.interfaces[i];
-    info.interfaces.push_back({one.id, one.minor, one.min_minor});
+    info.interfaces.push_back({one.id, one.minor});
   }
   return info;
 }
@@ -129,7 +129,6 @@ PluginInfo describe(const fs::path& path, const kvs_plugin_manifest& m) {
 struct Loader::Plugin {
   PluginInfo info;
   const kvs_plugin_manifest* manifest = nullptr;
-  bool active = false;  // between load() and unload()
 };
 
 std::string PluginInfo::to_string() const {
@@ -195,7 +194,6 @@ Result<Loader::Plugin*> Loader::load(const std::string& name) {
     return plugin_error(plugin::to_code(status), path,
                         load_error.status(status, "load failed").message());
   }
-  plugin->active = true;
   KVS_LOG(kInfo, "loader", "loaded plugin {}", plugin->info.to_string());
   plugins_.push_back(std::move(plugin));
   return plugins_.back().get();
@@ -264,18 +262,12 @@ Result<PluginInfo> Loader::inspect(const std::string& plugin) {
 
 std::vector<PluginInfo> Loader::loaded() const {
   std::vector<PluginInfo> all;
-  for (const auto& plugin : plugins_) {
-    if (plugin->active) all.push_back(plugin->info);
-  }
+  for (const auto& plugin : plugins_) all.push_back(plugin->info);
   return all;
 }
 
 void Loader::unload_all() {
-  for (auto it = plugins_.rbegin(); it != plugins_.rend(); ++it) {
-    if (!(*it)->active) continue;
-    (*it)->active = false;
-    (*it)->manifest->unload();
-  }
+  for (auto it = plugins_.rbegin(); it != plugins_.rend(); ++it) (*it)->manifest->unload();
   plugins_.clear();
 }
 

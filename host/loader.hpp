@@ -23,7 +23,6 @@ struct PluginInfo {
   struct Interface {
     std::string id;
     uint32_t minor = 0;
-    uint32_t min_minor = 0;
   };
   std::string name;  // the file name without .so
   std::string path;  // absolute

@@ -1,21 +1,16 @@
 #include "host/log_levels.hpp"
 
+#include <algorithm>
+#include <array>
+
 #include <kvstore/sdk/text/ascii.hpp>
 
 namespace kvstore::host {
 namespace {
 
-constexpr LogLevel kLevels[] = {LogLevel::kTrace, LogLevel::kDebug, LogLevel::kInfo,
-                                LogLevel::kWarn,  LogLevel::kError, LogLevel::kOff};
-
-bool level_by_name(std::string_view name, LogLevel* out) {
-  for (LogLevel level : kLevels) {
-    if (level_name(level) != name) continue;
-    *out = level;
-    return true;
-  }
-  return false;
-}
+// In the order of LogLevel.
+constexpr std::array<std::string_view, 6> kLevelNames{"trace", "debug", "info",
+                                                      "warn",  "error", "off"};
 
 bool is_module(std::string_view name) {
   return !name.empty() && name.find_first_not_of(
@@ -26,21 +21,7 @@ bool is_module(std::string_view name) {
 }  // namespace
 
 std::string_view level_name(LogLevel level) {
-  switch (level) {
-    case LogLevel::kTrace:
-      return "trace";
-    case LogLevel::kDebug:
-      return "debug";
-    case LogLevel::kInfo:
-      return "info";
-    case LogLevel::kWarn:
-      return "warn";
-    case LogLevel::kError:
-      return "error";
-    case LogLevel::kOff:
-      return "off";
-  }
-  return "error";
+  return kLevelNames.at(static_cast<size_t>(level));
 }
 
 Result<LogLevels> parse_log_levels(std::string_view text) {
@@ -50,13 +31,14 @@ Result<LogLevels> parse_log_levels(std::string_view text) {
     size_t equals = item.find('=');
     std::string_view module = equals == item.npos ? "" : sdk::trim(item.substr(0, equals));
     std::string_view name = sdk::trim(equals == item.npos ? item : item.substr(equals + 1));
-    LogLevel level;
-    if (!level_by_name(name, &level) || (equals != item.npos && !is_module(module))) {
+    const auto* const found = std::ranges::find(kLevelNames, name);
+    if (found == kLevelNames.end() || (equals != item.npos && !is_module(module))) {
       return Status(Code::kInvalid,
                     '"' + std::string(item) +
                         "\" is not a log level; use trace, debug, info, warn, error or "
                         "off, or module=level, separated by commas");
     }
+    const auto level = static_cast<LogLevel>(found - kLevelNames.begin());
     if (module.empty()) {
       levels.fallback = level;
     } else {

@@ -29,7 +29,6 @@ using prometheus::Labels;
 
 // One series; a handle is its address.
 struct Series {
-  uint32_t kind = 0;
   prometheus::Counter* counter = nullptr;
   prometheus::Gauge* gauge = nullptr;
   prometheus::Histogram* histogram = nullptr;
@@ -178,7 +177,6 @@ struct Metrics::Impl {
     std::unique_ptr<Series>& slot = f.series[labels_text];
     if (slot != nullptr) return slot.get();
     auto made = std::make_unique<Series>();
-    made->kind = kind;
     if (f.counters != nullptr) made->counter = &f.counters->Add(labels);
     if (f.gauges != nullptr) made->gauge = &f.gauges->Add(labels);
     if (f.histograms != nullptr) made->histogram = &f.histograms->Add(labels, buckets_for(name));

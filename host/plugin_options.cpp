@@ -97,16 +97,19 @@ struct Placed {
   std::string pointer;
   const std::string* plugin;
   std::string* options_json;
+  std::string name;  // see PluginOptions
+  bool for_clients = false;
 };
 
 std::vector<Placed> placed_options(Config* c) {
   std::vector<Placed> all = {
-      {"/log/options", &c->log.plugin, &c->log.options_json},
-      {"/state/options", &c->state.plugin, &c->state.options_json},
-      {"/transport/options", &c->transport.plugin, &c->transport.options_json}};
+      {"/log/options", &c->log.plugin, &c->log.options_json, "log"},
+      {"/state/options", &c->state.plugin, &c->state.options_json, "state"},
+      {"/transport/options", &c->transport.plugin, &c->transport.options_json, "transport"}};
   for (size_t i = 0; i < c->apis.size(); ++i) {
+    ApiChoice& api = c->apis[i];
     all.push_back(
-        {fmt::format("/apis/{}/options", i), &c->apis[i].plugin, &c->apis[i].options_json});
+        {fmt::format("/apis/{}/options", i), &api.plugin, &api.options_json, api.name, true});
   }
   return all;
 }
@@ -171,22 +174,11 @@ Status read_option_units(Config* config, Loader* loader) {
 
 Result<std::vector<PluginOptions>> plugin_options(Config* config, Loader* loader) {
   std::vector<PluginOptions> all;
-  auto add = [&](const std::string& name, const std::string& plugin, std::string* options_json,
-                 bool for_clients) -> Status {
-    Result<PluginInfo> info = loader->inspect(plugin);
+  for (const Placed& one : placed_options(config)) {
+    const Result<PluginInfo> info = loader->inspect(*one.plugin);
     if (!info) return info.status();
-    all.push_back({name, info->config_schema, options_json, for_clients});
-    return Status();
-  };
-  Status status = add("log", config->log.plugin, &config->log.options_json, false);
-  if (status.ok()) status = add("state", config->state.plugin, &config->state.options_json, false);
-  if (status.ok()) {
-    status = add("transport", config->transport.plugin, &config->transport.options_json, false);
+    all.push_back({one.name, info->config_schema, one.options_json, one.for_clients});
   }
-  for (ApiChoice& api : config->apis) {
-    if (status.ok()) status = add(api.name, api.plugin, &api.options_json, true);
-  }
-  if (!status.ok()) return status;
   return all;
 }
 

@@ -136,32 +136,21 @@ Status set_auth(const Config& config, ProcessOptions* out) {
   return Status();
 }
 
-// Builds a PluginUse from the plugin's manifest.
-Result<PluginUse> describe(const std::string& plugin, const std::string& instance,
-                           const void* table, const std::string& options_json, Loader* loader,
-                           Services* services) {
-  Result<PluginInfo> info = loader->inspect(plugin);
-  if (!info) return info.status();
-  PluginUse use;
-  use.table = table;
-  use.host = services->make(instance);
-  use.id = info->id;
-  use.version = info->version;
-  use.path = info->path;
-  use.config_json = options_json;
-  return use;
-}
-
-// Loads a plugin for the role of `load`, a method of Loader.
+// Loads a plugin for the role of `load`, a method of Loader.  `instance` names it in the log, and
+// defaults to the name of the plugin.
 struct UsePlugin {
-  Status operator()(const PluginChoice& choice, auto load, const char* pointer,
-                    PluginUse* into) const {
+  Status operator()(const auto& choice, auto load, const std::string& pointer, PluginUse* into,
+                    const std::optional<std::string>& instance = {}) const {
     auto table = (loader->*load)(choice.plugin, choice.options_json, pointer);
     if (!table) return table.status();
-    Result<PluginUse> described =
-        describe(choice.plugin, choice.plugin, *table, choice.options_json, loader, services);
-    if (!described) return described.status();
-    *into = std::move(*described);
+    const Result<PluginInfo> info = loader->inspect(choice.plugin);
+    if (!info) return info.status();
+    into->table = *table;
+    into->host = services->make(instance.value_or(choice.plugin));
+    into->id = info->id;
+    into->version = info->version;
+    into->path = info->path;
+    into->config_json = choice.options_json;
     return Status();
   }
 
@@ -294,14 +283,12 @@ Result<ProcessOptions> make_server_options(const Config& config, Loader* loader,
   for (size_t i = 0; i < config.apis.size(); ++i) {
     const ApiChoice& choice = config.apis[i];
     std::string pointer = "/apis/" + std::to_string(i) + "/options";
-    auto table = loader->api(choice.plugin, choice.options_json, pointer);
-    if (!table) return table.status();
-    Result<PluginUse> described =
-        describe(choice.plugin, choice.name, *table, choice.options_json, loader, services);
-    if (!described) return described.status();
-    require_tls_support(config.tls, KVS_TLS_CLIENTS, &*described);
+    PluginUse api;
+    s = use(choice, &Loader::api, pointer, &api, choice.name);
+    if (!s.ok()) return s;
+    require_tls_support(config.tls, KVS_TLS_CLIENTS, &api);
     out.apis.push_back(
-        {std::move(*described), choice.name, choice.listen, choice.advertise, choice.keyspace});
+        {std::move(api), choice.name, choice.listen, choice.advertise, choice.keyspace});
   }
   return out;
 }
