@@ -20,7 +20,6 @@ struct Findings {
   std::mutex mutex;
   std::vector<Figure> figures;
   std::string complaint;
-  uint64_t fatals = 0;
   bool fatal_allowed = false;
   bool host_bug_allowed = false;
   std::atomic<bool> unwinding = true;
@@ -238,15 +237,9 @@ void allow_host_bug() {
   findings().host_bug_allowed = true;
 }
 
-uint64_t fatal_count() {
-  std::lock_guard lock(findings().mutex);
-  return findings().fatals;
-}
-
 void note_fatal(const std::string& message) {
   Findings& all = findings();
   std::lock_guard lock(all.mutex);
-  ++all.fatals;
   if (all.fatal_allowed || !all.complaint.empty()) return;
   all.complaint = "the plugin called kvs_host.fatal, which stops a node: " + message;
 }

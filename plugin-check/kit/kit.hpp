@@ -230,8 +230,6 @@ void allow_fatal();
 // From now on, a line at KVS_LEVEL_HOST_BUG does not fail this case.  For cases that make invalid
 // calls.
 void allow_host_bug();
-// The number of calls of kvs_host.fatal so far.
-uint64_t fatal_count();
 
 }  // namespace kvstore::check
 

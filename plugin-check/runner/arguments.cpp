@@ -1,9 +1,10 @@
 #include "runner/arguments.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <iostream>
 #include <random>
+
+#include <kvstore/sdk/text/ascii.hpp>
 
 #include <CLI/CLI.hpp>
 #include <sched.h>
@@ -42,11 +43,9 @@ unsigned core_count() {
 // Accepts a decimal number in least..most.  Removes leading zeros, which mean octal to CLI11.
 CLI::Validator whole_number(uint64_t least, uint64_t most) {
   const auto check = [=](std::string& text) -> std::string {
-    uint64_t n = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), n);
-    const bool whole = error == std::errc() && end == text.data() + text.size();
-    if (whole && n >= least && n <= most) {
-      text = std::to_string(n);
+    const auto n = sdk::parse_number<uint64_t>(text);
+    if (n && *n >= least && *n <= most) {
+      text = std::to_string(*n);
       return "";
     }
     return "invalid value '" + text + "': use a number from " + std::to_string(least) + " to " +
