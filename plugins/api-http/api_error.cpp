@@ -52,9 +52,7 @@ void append_error(const ApiError& error, std::string* out) {
   out->append(",\"retryable\":").append(error.retryable ? "true" : "false");
   out->append(",\"committed\":");
   out->append(error.deleted ? "\"partial\"" : error.committed_unknown ? "\"unknown\"" : "\"no\"");
-  if (error.deleted) {
-    append_number(",\"deleted\":", *error.deleted, out);
-  }
+  if (error.deleted) append_number(",\"deleted\":", *error.deleted, out);
   if (!error.leader_name.empty() || !error.leader_api_address.empty()) append_leader(error, out);
   if (!error.hosts.empty()) out->append(",\"hosts\":").append(error.hosts);
   out->push_back('}');

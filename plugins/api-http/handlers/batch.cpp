@@ -63,9 +63,8 @@ class BatchResults final : public api::BatchOutcomes {
     if (error.replayed != 0) out.append(",\"replayed\":true");
     out.append(",\"op\":\"").append(ops_[index].op.type->name).append("\",\"error\":");
     append_error(error, &out);
-    if (error.current_revision) {
+    if (error.current_revision)
       append_number(",\"current_revision\":", *error.current_revision, &out);
-    }
     out.push_back('}');
   }
 

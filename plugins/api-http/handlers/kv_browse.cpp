@@ -48,9 +48,7 @@ class BrowsePage {
       more = step();
     }
     out_.push_back(']');
-    if (!plan_.contains.empty()) {
-      append_number(",\"scanned\":", examined_keys_, &out_);
-    }
+    if (!plan_.contains.empty()) append_number(",\"scanned\":", examined_keys_, &out_);
     if (plan_.counts) append_number(",\"total\":", reader_.count(plan_.range.to_abi()), &out_);
     const uint64_t revision = reader_.revision();
     append_page_end(revision, count_, more ? plan_.cursor_after(last_, revision) : "", &out_);
@@ -150,9 +148,7 @@ class BrowsePage {
     item.key = sdk::slice(last_);  // the key of large_item_ is no longer valid
     begin_item(last_.size() + listed_value(item).size());
     append_item_members(item, !plan_.keys_only, &out_);
-    if (plan_.keys_only) {
-      append_number(",\"value_bytes\":", item.value_bytes, &out_);
-    }
+    if (plan_.keys_only) append_number(",\"value_bytes\":", item.value_bytes, &out_);
     if (preview_bytes() != 0 && !is_value_external(item)) {
       out_.append(",\"preview\":\"");
       sdk::base64_append(listed_value(item), &out_);

@@ -46,12 +46,8 @@ void append_versions(const kvs_item& item, std::string* out) {
   append_number(",\"create_revision\":", item.create_revision, out);
   append_number(",\"mod_revision\":", item.mod_revision, out);
   append_number(",\"version\":", item.version, out);
-  if (item.lease != 0) {
-    append_number(",\"lease\":", item.lease, out);
-  }
-  if (item.ttl_ms != 0) {
-    append_number(",\"ttl_ms\":", item.ttl_ms, out);
-  }
+  if (item.lease != 0) append_number(",\"lease\":", item.lease, out);
+  if (item.ttl_ms != 0) append_number(",\"ttl_ms\":", item.ttl_ms, out);
 }
 
 void append_item(const kvs_item& item, bool with_value, std::string* out) {

@@ -14,16 +14,12 @@ std::string_view type_of(const kvs_event& event) {
 }
 
 void append_origin(const kvs_origin& origin, std::string* out) {
-  if (origin.time_ms != 0) {
-    append_number(",\"time_ms\":", origin.time_ms, out);
-  }
+  if (origin.time_ms != 0) append_number(",\"time_ms\":", origin.time_ms, out);
   if (origin.user.len != 0) {
     out->append(",\"user\":");
     append_json_string(to_utf8(sdk::view(origin.user)), out);
   }
-  if (origin.user_id != 0) {
-    append_number(",\"user_id\":", origin.user_id, out);
-  }
+  if (origin.user_id != 0) append_number(",\"user_id\":", origin.user_id, out);
   if ((origin.flags & KVS_ORIGIN_EXPIRED) != 0) out->append(",\"expired\":true");
 }
 
@@ -88,9 +84,7 @@ void append_watch_end(WatchFormat format, const ApiError& error, uint64_t resume
                       std::string* out) {
   std::string document = error_response(error).body;  // {"error":{...}} and a newline
   document.resize(document.size() - 2);
-  if (resume_from != 0) {
-    append_number(",\"resume_from\":", resume_from, &document);
-  }
+  if (resume_from != 0) append_number(",\"resume_from\":", resume_from, &document);
   document.push_back('}');
   if (format == WatchFormat::kEvents) {
     out->append("event: error\ndata: ").append(document).append("\n\n");
