@@ -299,7 +299,7 @@ void Service::fetch_cluster_id() {
   try {
     std::string id = keyspaces.describe(KVS_KEYSPACE_DEFAULT).at("cluster_id");
     std::lock_guard lock(status_->mutex);
-    status_->cluster_id.set(std::move(id));
+    status_->cluster_id.set(std::move(id), /*has_data=*/false);
   } catch (const EngineError&) {
     // A host without keyspaces has the id only in its status.
   }
@@ -315,13 +315,14 @@ void Service::fetch_status() {
   const auto take = [known = status_](const kvs_result& result) {
     sdk::guard(nullptr, [&] {
       if (result.status != KVS_OK) return;
-      const auto status = sdk::parse_json<nlohmann::json>(sdk::view(result.json));
+      auto status = sdk::parse_json<nlohmann::json>(sdk::view(result.json));
       std::string id = status.value("cluster_id", "");
       known->is_auth_enforced.store(status.value("auth_enforced", false),
                                     std::memory_order_relaxed);
       std::lock_guard lock(known->mutex);
       // The id goes into a header field.
-      if (id.find_first_of("\r\n") == std::string::npos) known->cluster_id.set(std::move(id));
+      if (id.find_first_of("\r\n") == std::string::npos)
+        known->cluster_id.set(std::move(id), /*has_data=*/status["last_index"] != 0);
       known->has_arrived = true;
       known->arrival.notify_all();
     });

@@ -7,6 +7,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -49,21 +50,22 @@ class Service final : public Context {
   void count_part(const Admission& admission, std::string_view route, const Response& part);
 
  private:
-  // A string that is set once and can then be read by any thread.
-  class WriteOnceString {
+  // The id of this node's cluster. A node without data may leave it, and join another.
+  class ClusterId {
    public:
-    bool is_known() const { return known_.load(std::memory_order_acquire); }
-    std::string_view get() const { return is_known() ? std::string_view(text_) : ""; }
-    // [one thread at a time] Keeps the first non-empty string and ignores all others.
-    void set(std::string text) {
-      if (text.empty() || is_known()) return;
-      text_ = std::move(text);
-      known_.store(true, std::memory_order_release);
+    bool is_final() const { return is_final_.load(std::memory_order_acquire); }
+    std::string_view get() const { return *current_.load(std::memory_order_acquire); }
+    // [one thread at a time]
+    void set(std::string id, bool has_data) {
+      if (is_final()) return;
+      current_.store(&*seen_.insert(std::move(id)).first, std::memory_order_release);
+      is_final_.store(has_data && !get().empty(), std::memory_order_release);
     }
 
    private:
-    std::atomic<bool> known_{false};
-    std::string text_;
+    std::set<std::string> seen_{""};  // other threads may still read an earlier id
+    std::atomic<const std::string*> current_{&*seen_.begin()};
+    std::atomic<bool> is_final_{false};
   };
 
   // The result of fetch_status(), which may arrive after the service is destroyed.
@@ -72,13 +74,13 @@ class Service final : public Context {
     std::mutex mutex;  // guards has_arrived, and serializes updates of cluster_id
     std::condition_variable arrival;
     bool has_arrived = false;
-    WriteOnceString cluster_id;
+    ClusterId cluster_id;
   };
 
   // Returns the value of X-Kvstore-Cluster. It is empty while the node belongs to no cluster.
   std::string_view cluster_id(const KeyspaceState& keyspace) {
     if (keyspace.group != 0) return keyspace.cluster_id;
-    if (!status_->cluster_id.is_known()) fetch_cluster_id();
+    if (!status_->cluster_id.is_final()) fetch_cluster_id();
     return status_->cluster_id.get();
   }
   // Returns `own` or, if that is 0, the newest value seen.

@@ -251,6 +251,22 @@ TEST_CASE("a node without a cluster rejects requests that name one") {
   ApiFixture::eventually([&] { return f.fetch("PUT", "/api/v1/kv/k", "v", wanted).status == 200; });
 }
 
+TEST_CASE("an empty node that joins another cluster serves only that one") {
+  ApiFixture f("{}", false);
+  Scripted status;
+  status.json = R"({"cluster_id":"old","node":{"node_id":"node-x"},"term":1,"last_index":0})";
+  f.engine.set_control("cluster.status", status);
+  f.start();
+  const auto put = [&](const std::string& cluster) {
+    return f.fetch("PUT", "/api/v1/kv/k", "v", "X-Kvstore-Cluster: " + cluster + "\r\n").status;
+  };
+  CHECK(put("new") == 421);
+  status.json = R"({"cluster_id":"new","node":{"node_id":"node-x"},"term":1,"last_index":3})";
+  f.engine.set_control("cluster.status", status);
+  ApiFixture::eventually([&] { return put("new") == 200; });
+  CHECK(put("old") == 421);
+}
+
 TEST_CASE("responses carry revision, term and node, and are counted") {
   ApiFixture f;
   f.fetch("PUT", "/api/v1/kv/k", "v");
