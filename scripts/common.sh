@@ -14,6 +14,16 @@ die() {
   exit "$code"
 }
 
+# These two print the script's own function usage, and exit.
+show_help() {
+  usage
+  exit 0
+}
+fail_with_usage() {
+  usage >&2
+  exit 2
+}
+
 # Prints the build directory of a preset.
 build_dir() {
   if [[ $1 == release ]]; then
