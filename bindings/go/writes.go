@@ -57,9 +57,7 @@ func write(method, path string, options []WriteOption) *call {
 	}
 	if c.idempotencyKey == "" {
 		var random [16]byte
-		if _, err := rand.Read(random[:]); err != nil {
-			panic(err)
-		}
+		rand.Read(random[:]) // it never returns an error
 		c.idempotencyKey, c.hasRandomKey = hex.EncodeToString(random[:]), true
 	}
 	return c
