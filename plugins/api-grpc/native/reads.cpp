@@ -242,17 +242,17 @@ Task<> handle_watch(Call& call, const v1::WatchRequest& request, v1::WatchRespon
   uint64_t delivered = request.from_revision() == 0 ? revision : request.from_revision() - 1;
   uint32_t flags = KVS_WATCH_PROGRESS | SubscriptionSet::kWithoutLargeValues;
   if (request.prev()) flags |= KVS_WATCH_PREV;
-  Subscription subscription(call, range, delivered + 1, flags);
+  SubscriptionSet watches(call);
+  watches.open(0, range, delivered + 1, flags);
   for (uint64_t heartbeat_ns = 0;;) {
-    std::optional<ChangeBatch> batch;
-    try {
-      batch = co_await subscription.poll();
-    } catch (EngineError& error) {
-      if (error.status != KVS_E_COMPACTED) throw;
-      error.message = "the changes of revision " + std::to_string(delivered + 1) +
-                      " are compacted: the oldest available is revision " +
-                      std::to_string(error.compacted_revision);
-      throw;
+    const std::optional<ChangeBatch> batch = co_await watches.poll();
+    if (batch && batch->compacted_revision != 0) {
+      EngineError error(KVS_E_COMPACTED, "the changes of revision " +
+                                             std::to_string(delivered + 1) +
+                                             " are compacted: the oldest available is revision " +
+                                             std::to_string(batch->compacted_revision));
+      error.compacted_revision = batch->compacted_revision;
+      throw error;
     }
     const bool is_due = call.now_ns() >= heartbeat_ns;
     if (is_due) {

@@ -351,18 +351,4 @@ void SubscriptionSet::lift_barrier() {
   ready_.merge(std::exchange(withheld_, {}));
 }
 
-// ---- A single watch
-
-Task<std::optional<ChangeBatch>> Subscription::poll() {
-  std::optional<ChangeBatch> batch = co_await set_.poll();
-  if (batch && batch->compacted_revision != 0) {
-    EngineError error(KVS_E_COMPACTED,
-                      "the changes are compacted: the oldest available is revision " +
-                          std::to_string(batch->compacted_revision));
-    error.compacted_revision = batch->compacted_revision;
-    throw error;
-  }
-  co_return std::move(batch);
-}
-
 }  // namespace kvstore::grpc

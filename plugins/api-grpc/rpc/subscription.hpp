@@ -94,20 +94,4 @@ class SubscriptionSet {
   uint64_t buffered_bytes_ = 0;
 };
 
-// A single watch.  See SubscriptionSet.
-class Subscription {
- public:
-  Subscription(Call& call, const kvs_range& range, uint64_t from_revision, uint32_t flags)
-      : set_(call) {
-    set_.open(0, range, from_revision, flags);
-  }
-
-  // Returns the next batch, or nothing if the handler should wait().  After a compaction, throws
-  // EngineError(COMPACTED) with compacted_revision.
-  Task<std::optional<ChangeBatch>> poll();
-
- private:
-  SubscriptionSet set_;
-};
-
 }  // namespace kvstore::grpc
