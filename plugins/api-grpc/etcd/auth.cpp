@@ -104,12 +104,11 @@ Task<> auth_disable(Call& call, const pb::AuthDisableRequest&, pb::AuthDisableRe
 }
 
 Task<> auth_status(Call& call, const pb::AuthStatusRequest&, pb::AuthStatusResponse* response) {
-  const json arguments = json::object();
   // etcd tells anyone, and start scripts ask before they know whether they need a user.
   const bool is_open = call.context().options.etcd_rules && call.metadata().credential.empty();
   if (is_open) co_await await_first_catch_up(call, KVS_READ_LINEARIZABLE);
   const std::optional<kvs_call> caller = is_open ? kOwnCall : engine_call(call);
-  const json status = co_await control(call, caller, "auth.status", arguments);
+  const json status = co_await control(call, caller, "auth.status");
   response->set_enabled(status.at("state") == "on");
   response->set_authrevision(status.at("rules_revision").get<uint64_t>() + 1);  // etcd starts at 1
   set_recent_header(call, response);
@@ -119,9 +118,8 @@ Task<> auth_status(Call& call, const pb::AuthStatusRequest&, pb::AuthStatusRespo
 Task<std::string> auth_state(Call& call, std::string_view token) {
   kvs_call caller = engine_call(call);
   caller.credential = sdk::slice(token);
-  const json arguments = json::object();
   try {
-    const json status = co_await control(call, caller, "auth.status", arguments);
+    const json status = co_await control(call, caller, "auth.status");
     co_return status.at("state").get<std::string>();
   } catch (const EngineError& error) {
     if (!error.is_access_error()) throw;
@@ -200,8 +198,7 @@ Task<> user_get(Call& call, const pb::AuthUserGetRequest& request,
 }
 
 Task<> user_list(Call& call, const pb::AuthUserListRequest&, pb::AuthUserListResponse* response) {
-  const json arguments = json::object();
-  const json list = co_await control(call, "auth.user.list", arguments);
+  const json list = co_await control(call, "auth.user.list");
   for (const json& user : list.at("users")) response->add_users(user.at("name").get<std::string>());
   set_recent_header(call, response);
 }
@@ -293,8 +290,7 @@ Task<> role_get(Call& call, const pb::AuthRoleGetRequest& request,
 }
 
 Task<> role_list(Call& call, const pb::AuthRoleListRequest&, pb::AuthRoleListResponse* response) {
-  const json arguments = json::object();
-  const json list = co_await control(call, "auth.role.list", arguments);
+  const json list = co_await control(call, "auth.role.list");
   for (const json& role : list.at("roles")) response->add_roles(role.at("name").get<std::string>());
   set_recent_header(call, response);
 }

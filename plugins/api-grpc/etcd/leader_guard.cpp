@@ -14,10 +14,9 @@ namespace {
 
 // Returns true if this node was removed from its cluster or has not been added.
 Task<bool> is_outside_cluster(Call& call) {
-  const nlohmann::json request = nlohmann::json::object();
   bool is_outside = false;
   try {
-    co_await control(call, kOwnCall, "health", request);
+    co_await control(call, kOwnCall, "health");
   } catch (const EngineError& error) {
     const auto report = sdk::parse_json<nlohmann::json>(error.json);
     const nlohmann::json::json_pointer is_member("/checks/membership/ok");

@@ -222,8 +222,7 @@ Task<> require_user(Call& call) {
 // The storage engines reclaim space automatically.  Only the log can be shortened on request.
 Task<> defragment(Call& call, const pb::DefragmentRequest&, pb::DefragmentResponse*) {
   co_await require_user(call);
-  const nlohmann::json nothing = nlohmann::json::object();
-  if (call.context().options.etcd_refusals) co_await control(call, "admin.snapshot", nothing);
+  if (call.context().options.etcd_refusals) co_await control(call, "admin.snapshot");
 }
 
 Task<> refuse_downgrade(Call& call, const pb::DowngradeRequest& request, pb::DowngradeResponse*) {

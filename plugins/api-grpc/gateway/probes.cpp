@@ -22,9 +22,8 @@ bool has_parameter(std::string_view query, std::string_view parameter) {
 }
 
 Task<nlohmann::json> health_report(Call& call) {
-  const nlohmann::json request = nlohmann::json::object();
   try {
-    nlohmann::json report = co_await control(call, "health", request);
+    nlohmann::json report = co_await control(call, "health");
     co_return std::move(report);
   } catch (const EngineError& error) {
     if (error.status != KVS_E_UNREACHABLE || error.json.empty()) throw;

@@ -206,6 +206,8 @@ Task<> collect_metrics(Call& call, std::string* text) {
   });
 }
 
+const nlohmann::json kNoArguments = nlohmann::json::object();
+
 Task<nlohmann::json> control(Call& call, std::optional<kvs_call> options, const char* verb,
                              const nlohmann::json& request) {
   const std::string document = request.dump();

@@ -58,11 +58,13 @@ Task<> collect_metrics(Call& call, std::string* text);
 
 // Stands for the caller if the plugin itself needs the result, not the client of the call.
 inline constexpr std::optional<kvs_call> kOwnCall;
+extern const nlohmann::json kNoArguments;
 
 // Runs a verb of VERBS.md.
 Task<nlohmann::json> control(Call& call, std::optional<kvs_call> options, const char* verb,
-                             const nlohmann::json& request);
-Task<nlohmann::json> control(Call& call, const char* verb, const nlohmann::json& request);
+                             const nlohmann::json& request = kNoArguments);
+Task<nlohmann::json> control(Call& call, const char* verb,
+                             const nlohmann::json& request = kNoArguments);
 
 // Updates call.node() if it is older than 250 ms, or if the node could not serve then.  Asks only
 // this node.

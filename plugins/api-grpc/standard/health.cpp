@@ -38,9 +38,8 @@ bool has_health_status(const std::string& service) {
 }
 
 Task<ServingStatus> serving_status(Call& call, std::optional<kvs_call> caller) {
-  const nlohmann::json request = nlohmann::json::object();
   try {
-    co_await control(call, caller, "health", request);
+    co_await control(call, caller, "health");
   } catch (const EngineError& error) {
     if (error.status != KVS_E_UNREACHABLE && error.status != KVS_E_NOT_FOUND) throw;
     co_return HealthCheckResponse::NOT_SERVING;
