@@ -39,6 +39,56 @@ kvs_status open_log(const Plugin& plugin, const std::string& dir, const std::str
 kvs_status open_state(const Plugin& plugin, const std::string& dir, const std::string& config,
                       uint32_t flags, kvs_state** out, std::string* message = nullptr);
 
+// Owns an open log or state, and closes it on destruction.  `kOpen` is open_log or open_state.
+template <typename Api, typename Handle, auto kOpen>
+class InstanceDriver {
+ public:
+  InstanceDriver(const InstanceDriver&) = delete;
+  InstanceDriver& operator=(const InstanceDriver&) = delete;
+
+  const Api& api() const { return *api_; }
+  Handle* handle() { return handle_; }
+  const std::string& dir() const { return dir_; }
+
+  void close() {
+    if (handle_ != nullptr) api_->close(handle_);
+    handle_ = nullptr;
+  }
+  // Closes and opens again, without CREATE.  Nothing happens if the plugin does not persist.
+  void reopen() {
+    if (!context_.persists) return;
+    close();
+    open("open after a clean close", 0);
+  }
+
+ protected:
+  // Opens the instance in `dir`.  A relative path is resolved against the case's directory.
+  // KVS_STORAGE_CREATE is passed only if `dir` holds no instance yet.
+  InstanceDriver(Context& context, const Api* api, const std::string& dir, uint32_t flags)
+      : api_(api), context_(context), dir_(dir[0] == '/' ? dir : context.sub(dir)) {
+    flags = flags_for(dir_, flags);
+    open(flags != 0 ? "open with CREATE" : "open without CREATE", flags);
+  }
+  // Takes over an open instance, which cannot be reopened.
+  InstanceDriver(Context& context, const Api* api, Handle* handle)
+      : api_(api), handle_(handle), context_(context) {}
+  ~InstanceDriver() { close(); }
+
+  const Api* api_;
+  Handle* handle_ = nullptr;
+
+ private:
+  void open(const char* call, uint32_t flags) {
+    std::string message;
+    const kvs_status status =
+        kOpen(context_.plugin, dir_, context_.config, flags, &handle_, &message);
+    expect_ok(call, status, message);
+  }
+
+  Context& context_;
+  std::string dir_;
+};
+
 // Opens an instance of the kind under test, and closes it at once.
 kvs_status try_open(const Context& c, const std::string& dir, uint32_t flags,
                     std::string* message = nullptr);

@@ -18,34 +18,6 @@ kvs_status collect(void* ctx, const kvs_entry* e) noexcept {
 
 }  // namespace
 
-LogDriver::LogDriver(Context& context, const std::string& dir, uint32_t flags)
-    : context_(context), api_(context.plugin.log), dir_(dir[0] == '/' ? dir : context.sub(dir)) {
-  flags = flags_for(dir_, flags);
-  std::string message;
-  const kvs_status status = open_log(context.plugin, dir_, context.config, flags, &log_, &message);
-  expect_ok(flags != 0 ? "open with CREATE" : "open without CREATE", status, message);
-}
-
-LogDriver::LogDriver(Context& context, kvs_log* log)
-    : context_(context), api_(context.plugin.log), log_(log) {}
-
-LogDriver::~LogDriver() {
-  close();
-}
-
-void LogDriver::close() {
-  if (log_ != nullptr) api_->close(log_);
-  log_ = nullptr;
-}
-
-void LogDriver::reopen() {
-  if (!context_.persists) return;
-  close();
-  std::string message;
-  const kvs_status status = open_log(context_.plugin, dir_, context_.config, 0, &log_, &message);
-  expect_ok("open after a clean close", status, message);
-}
-
 kvs_status LogDriver::step(const LogStep& step, std::string* message) {
   kvs_error err = sdk::make_error();
   kvs_status status = KVS_OK;
@@ -63,11 +35,11 @@ kvs_status LogDriver::step(const LogStep& step, std::string* message) {
     w.truncate_from = step.truncate_from.value_or(0);
     w.entries = entries.data();
     w.entry_count = entries.size();
-    status = api_->write(log_, &w, &err);
+    status = api_->write(handle_, &w, &err);
   } else if (step.kind == LogStep::kCompact) {
-    status = api_->compact(log_, &step.id, &err);
+    status = api_->compact(handle_, &step.id, &err);
   } else {
-    status = api_->reset(log_, &step.id, &err);
+    status = api_->reset(handle_, &step.id, &err);
   }
   if (status != KVS_OK) expect_valid_error(err, status);
   if (message != nullptr) *message = message_of(err);
@@ -77,19 +49,19 @@ kvs_status LogDriver::step(const LogStep& step, std::string* message) {
 kvs_log_state LogDriver::state() {
   kvs_log_state s{};
   s.struct_size = sizeof s;
-  expect_call("state", KVS_OK, api_->state, log_, &s);
+  expect_call("state", KVS_OK, api_->state, handle_, &s);
   return s;
 }
 
 kvs_status LogDriver::read(uint64_t first, uint64_t max_count, uint64_t max_bytes,
                            std::vector<Entry>* out) {
   out->clear();
-  return api_->read(log_, first, max_count, max_bytes, collect, out, nullptr);
+  return api_->read(handle_, first, max_count, max_bytes, collect, out, nullptr);
 }
 
 uint64_t LogDriver::term(uint64_t index, kvs_status expected) {
   uint64_t found = 0;
-  expect_call("term(" + show(index) + ")", expected, api_->term, log_, index, &found);
+  expect_call("term(" + show(index) + ")", expected, api_->term, handle_, index, &found);
   return found;
 }
 
@@ -98,7 +70,7 @@ LogModel LogDriver::contents() {
   const Step step("state reports the base " + show(s.base) + " and the last entry " + show(s.last));
   std::vector<Entry> entries;
   const std::string call = "read from " + show(s.base.index + 1) + " without limits";
-  expect_call(call, s.last.index == s.base.index ? KVS_E_END : KVS_OK, api_->read, log_,
+  expect_call(call, s.last.index == s.base.index ? KVS_E_END : KVS_OK, api_->read, handle_,
               s.base.index + 1, kUnlimited, kUnlimited, collect, &entries);
   LogModel found{s.hard, s.base, {}};
   for (Entry& e : entries) {

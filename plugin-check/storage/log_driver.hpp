@@ -13,25 +13,12 @@ namespace kvstore::check {
 inline constexpr uint64_t kUnlimited = UINT64_MAX;
 
 // Opens the log on construction and closes it on destruction.
-class LogDriver {
+class LogDriver : public InstanceDriver<kvs_log_api, kvs_log, open_log> {
  public:
-  // Opens the log in `dir`. A relative path is resolved against the case's directory.
-  // KVS_STORAGE_CREATE is passed only if `dir` holds no log yet.
   explicit LogDriver(Context& context, const std::string& dir = "log",
-                     uint32_t flags = KVS_STORAGE_CREATE);
-  // Takes over an open log, which cannot be reopened.
-  LogDriver(Context& context, kvs_log* log);
-  LogDriver(const LogDriver&) = delete;
-  LogDriver& operator=(const LogDriver&) = delete;
-  ~LogDriver();
-
-  const kvs_log_api& api() const { return *api_; }
-  kvs_log* handle() { return log_; }
-  const std::string& dir() const { return dir_; }
-
-  // Close and open again, without CREATE; nothing happens when the plugin does not persist.
-  void reopen();
-  void close();
+                     uint32_t flags = KVS_STORAGE_CREATE)
+      : InstanceDriver(context, context.plugin.log, dir, flags) {}
+  LogDriver(Context& context, kvs_log* log) : InstanceDriver(context, context.plugin.log, log) {}
 
   // Runs one writer step and returns the plugin's status.
   kvs_status step(const LogStep& step, std::string* message = nullptr);
@@ -41,12 +28,6 @@ class LogDriver {
   kvs_status read(uint64_t first, uint64_t max_count, uint64_t max_bytes, std::vector<Entry>* out);
   // Requires term(index) to return `expected`.  Returns the term.
   uint64_t term(uint64_t index, kvs_status expected = KVS_OK);
-
- private:
-  Context& context_;
-  const kvs_log_api* api_;
-  std::string dir_;
-  kvs_log* log_ = nullptr;
 };
 
 // A driver and a model that do the same steps.

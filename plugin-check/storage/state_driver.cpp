@@ -254,36 +254,6 @@ void IterDriver::expect_heads(const Pairs& pairs) {
 
 // ---- state
 
-StateDriver::StateDriver(Context& context, const std::string& dir, uint32_t flags)
-    : context_(context), api_(context.plugin.state), dir_(dir[0] == '/' ? dir : context.sub(dir)) {
-  flags = flags_for(dir_, flags);
-  std::string message;
-  const kvs_status status =
-      open_state(context_.plugin, dir_, context_.config, flags, &state_, &message);
-  expect_ok(flags != 0 ? "open with CREATE" : "open without CREATE", status, message);
-}
-
-StateDriver::StateDriver(Context& context, kvs_state* state)
-    : context_(context), api_(context.plugin.state), state_(state) {}
-
-StateDriver::~StateDriver() {
-  close();
-}
-
-void StateDriver::close() {
-  if (state_ != nullptr) api_->close(state_);
-  state_ = nullptr;
-}
-
-void StateDriver::reopen() {
-  if (!context_.persists) return;
-  close();
-  std::string message;
-  const kvs_status status =
-      open_state(context_.plugin, dir_, context_.config, 0, &state_, &message);
-  expect_ok("open after a clean close", status, message);
-}
-
 kvs_status StateDriver::write(const Batch& batch, std::string* message) {
   std::vector<kvs_kv_op> ops;
   for (const Op& op : batch.ops) {
@@ -303,7 +273,7 @@ kvs_status StateDriver::write(const Batch& batch, std::string* message) {
   b.op_count = ops.size();
   b.applied = &applied;
   kvs_error err = sdk::make_error();
-  const kvs_status status = api_->write(state_, &b, &err);
+  const kvs_status status = api_->write(handle_, &b, &err);
   if (status != KVS_OK) expect_valid_error(err, status);
   if (message != nullptr) *message = message_of(err);
   return status;
@@ -317,12 +287,12 @@ void StateDriver::apply(const Batch& batch) {
 
 kvs_log_id StateDriver::sync() {
   kvs_log_id durable{};
-  expect_call("sync", KVS_OK, api_->sync, state_, &durable);
+  expect_call("sync", KVS_OK, api_->sync, handle_, &durable);
   return durable;
 }
 
 StateModel StateDriver::contents() {
-  return ViewDriver(*api_, state_).contents();
+  return ViewDriver(*api_, handle_).contents();
 }
 
 std::vector<std::optional<std::string>> StateDriver::get_many(const std::vector<std::string>& keys,
@@ -332,13 +302,13 @@ std::vector<std::optional<std::string>> StateDriver::get_many(const std::vector<
   std::vector<std::optional<std::string>> out;
   kvs_error err = sdk::make_error();
   const kvs_status status =
-      api_->get_many(state_, table, slices.data(), static_cast<uint32_t>(slices.size()),
+      api_->get_many(handle_, table, slices.data(), static_cast<uint32_t>(slices.size()),
                      collect_found, &out, &err);
   if (status != KVS_E_CONFLICT) expect_ok("get_many", status, message_of(err));
   KIT_REQUIRE(
       status == KVS_OK && out.size() == keys.size(),
       "get_many of " + show(keys.size()) + " keys did not call the sink once for each, in order");
-  if (has_heads(*api_)) expect_heads(*api_, state_, table, slices, out);
+  if (has_heads(*api_)) expect_heads(*api_, handle_, table, slices, out);
   return out;
 }
 

@@ -91,22 +91,13 @@ class IterDriver {
 };
 
 // Opens the state on construction and closes it on destruction.
-class StateDriver {
+class StateDriver : public InstanceDriver<kvs_state_api, kvs_state, open_state> {
  public:
-  // The arguments are those of LogDriver.
   explicit StateDriver(Context& context, const std::string& dir = "state",
-                       uint32_t flags = KVS_STORAGE_CREATE);
-  // Takes over an open state, which cannot be reopened.
-  StateDriver(Context& context, kvs_state* state);
-  StateDriver(const StateDriver&) = delete;
-  StateDriver& operator=(const StateDriver&) = delete;
-  ~StateDriver();
-
-  const kvs_state_api& api() const { return *api_; }
-  kvs_state* handle() { return state_; }
-  const std::string& dir() const { return dir_; }
-  void reopen();
-  void close();
+                       uint32_t flags = KVS_STORAGE_CREATE)
+      : InstanceDriver(context, context.plugin.state, dir, flags) {}
+  StateDriver(Context& context, kvs_state* state)
+      : InstanceDriver(context, context.plugin.state, state) {}
 
   kvs_status write(const Batch& batch, std::string* message = nullptr);
   // Requires success.
@@ -115,12 +106,6 @@ class StateDriver {
   StateModel contents();
   std::vector<std::optional<std::string>> get_many(const std::vector<std::string>& keys,
                                                    uint32_t table = 0);
-
- private:
-  Context& context_;
-  const kvs_state_api* api_;
-  std::string dir_;
-  kvs_state* state_ = nullptr;
 };
 
 // A restore that is aborted on destruction unless committed.
