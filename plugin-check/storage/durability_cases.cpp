@@ -73,7 +73,7 @@ void report_syncs(Context& c) {
 
 // Bursts of unsynced writes alternate with the script's own mixture.
 void run_workload(RecordedLog& log, uint64_t seed, int calls) {
-  LogScript script(seed, true);
+  LogScript script(seed);
   for (int i = 0; i < calls; ++i) {
     LogStep step = script.next();
     if (i % 30 >= 20) step.sync = false;

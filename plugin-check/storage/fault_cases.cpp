@@ -5,9 +5,8 @@
 
 #include <kvstore/sdk/slice.hpp>
 
-#include "log_driver.hpp"
+#include "history.hpp"
 #include "scripts.hpp"
-#include "state_driver.hpp"
 #include "timed_fault.hpp"
 
 namespace kvstore::check {
@@ -172,53 +171,47 @@ void open_fault_loop(Context& c) {
   });
 }
 
-void log_fault_loop(Context& c) {
-  each_fault(kWritePlans, 60, false, [&](const Plan& plan, uint64_t n) {
-    fs::remove_all(c.sub("log"));
-    uint64_t done = 0;
-    uint64_t synced = 0;
-    bool waited = false;
-    {
-      LogDriver log(c);
-      LogScript script(c.seed + n, true);
-      TimedFault fault(log.dir(), plan.kind, n, plan.sys_errno, true);
-      for (int i = 0; i < 80; ++i) {
-        const LogStep step = script.next();
-        if (log.step(step) != KVS_OK) break;
-        ++done;
-        if (step.durable_on_return()) synced = done;
-      }
-      log.close();
-      waited = fault.expired();
-    }
-    const LogModel found = LogDriver(c, "log", 0).contents();
-    const std::string wrong = verify_recovered_log(c.seed + n, true, done, synced, found);
-    KIT_REQUIRE(wrong.empty(), wrong);
-    return !waited;
-  });
+LogStep scripted_call(LogScript& script) {
+  return script.next();
 }
 
-void state_fault_loop(Context& c) {
+StateCall scripted_call(StateScript& script) {
+  return {StateCall::kWrite, script.next()};
+}
+
+kvs_status try_call(LogDriver& log, const LogStep& call) {
+  return log.step(call);
+}
+
+kvs_status try_call(StateDriver& state, const StateCall& call) {
+  return state.write(call.batch);
+}
+
+template <typename History, typename Script>
+void write_fault_loop(Context& c) {
+  constexpr size_t kCalls = 80;
+  const std::string dir = c.sub(c.kind == kLog ? "log" : "state");
   each_fault(kWritePlans, 60, false, [&](const Plan& plan, uint64_t n) {
-    fs::remove_all(c.sub("state"));
-    uint64_t done = 0;
-    uint64_t synced = 0;
+    fs::remove_all(dir);
+    History history;
+    for (Script script(c.seed + n); history.calls.size() <= kCalls;) {
+      history.calls.push_back(scripted_call(script));
+    }
+    size_t done = 0;
+    size_t synced = 0;
     bool waited = false;
     {
-      StateDriver state(c);
-      StateScript script(c.seed + n);
-      TimedFault fault(state.dir(), plan.kind, n, plan.sys_errno, true);
-      for (int i = 0; i < 80; ++i) {
-        const Batch batch = script.next();
-        if (state.write(batch) != KVS_OK) break;
-        done = batch.at.index;
-        if (batch.sync) synced = done;
+      typename History::Driver driver(c, dir);
+      TimedFault fault(dir, plan.kind, n, plan.sys_errno, true);
+      for (; done < kCalls && try_call(driver, history.calls[done]) == KVS_OK; ++done) {
+        if (history.calls[done].durable_on_return()) synced = done + 1;
       }
-      state.close();
+      driver.close();
       waited = fault.expired();
     }
-    const StateModel found = StateDriver(c, "state", 0).contents();
-    const std::string wrong = verify_recovered_state(c.seed + n, done, synced, found);
+    const typename History::Model found = typename History::Driver(c, dir, 0).contents();
+    // The call that failed may have taken effect too.
+    const std::string wrong = history.mismatch({synced, done + 1}, found);
     KIT_REQUIRE(wrong.empty(), wrong);
     return !waited;
   });
@@ -288,11 +281,11 @@ void add_fault_cases(Suite& suite) {
        "Whichever system call of a recovery fails, the next open finds all entries.", kMust,
        kLog | kOnDisk, open_fault_loop<true>},
       {"log-fault-loop", "Whenever the disk begins to fail, a reopen finds every synced write.",
-       kMust, kLog | kOnDisk, log_fault_loop},
+       kMust, kLog | kOnDisk, write_fault_loop<LogHistory, LogScript>},
       {"state-fault-loop",
        "Whenever the disk begins to fail, a reopen finds a prefix of the writes, with every synced "
        "one.",
-       kMust, kState | kOnDisk, state_fault_loop},
+       kMust, kState | kOnDisk, write_fault_loop<StateHistory, StateScript>},
       {"restore-fault-loop",
        "Whichever system call of a restore fails, a reopen finds the old or the new state.", kMust,
        kState | kOnDisk, restore_fault_loop},

@@ -11,7 +11,7 @@ namespace {
 
 void log_random(Context& c) {
   MirroredLog log(c);
-  LogScript script(c.seed, true);
+  LogScript script(c.seed);
   Random random(c.seed + 17);
   for (int i = 0; i < 1500; ++i) {
     log.apply(script.next());

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "history.hpp"
-
 namespace kvstore::check {
 
 LogStep LogScript::write_step() {
@@ -36,7 +34,7 @@ LogStep LogScript::next() {
     step.kind = LogStep::kCompact;
     const uint64_t index = model_.base.index + 1 + random_.below(model_.entries.size());
     step.id = {model_.term(index), index};
-  } else if (dice < 8 && with_resets_) {
+  } else if (dice < 8) {
     step.kind = LogStep::kReset;
     step.id = {model_.last().term + random_.below(2), model_.last().index + random_.below(50)};
     ++salt_;
@@ -90,22 +88,6 @@ StateModel StateScript::next_restore() {
   }
   model_ = next;
   return next;
-}
-
-std::string verify_recovered_log(uint64_t seed, bool with_resets, uint64_t done, uint64_t synced,
-                                 const LogModel& found) {
-  LogHistory history;
-  for (LogScript script(seed, with_resets); history.calls.size() <= done;)
-    history.calls.push_back(script.next());
-  return history.mismatch({synced, done + 1}, found);
-}
-
-std::string verify_recovered_state(uint64_t seed, uint64_t done, uint64_t synced,
-                                   const StateModel& found) {
-  StateHistory history;
-  for (StateScript script(seed); history.calls.size() <= done;)
-    history.calls.push_back({StateCall::kWrite, script.next()});
-  return history.mismatch({synced, done + 1}, found);
 }
 
 }  // namespace kvstore::check

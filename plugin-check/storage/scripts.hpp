@@ -26,8 +26,7 @@ class Random {
 // Generates the steps of a log writer. The caller must apply every step.
 class LogScript {
  public:
-  explicit LogScript(uint64_t seed, bool with_resets = true)
-      : random_(seed), with_resets_(with_resets) {}
+  explicit LogScript(uint64_t seed) : random_(seed) {}
   LogStep next();
   const LogModel& model() const { return model_; }
 
@@ -35,7 +34,6 @@ class LogScript {
   LogStep write_step();
 
   Random random_;
-  bool with_resets_;
   LogModel model_;
   uint64_t salt_ = 0;
 };
@@ -57,15 +55,5 @@ class StateScript {
   Random random_;
   StateModel model_;
 };
-
-// Checks a log found after a crash during the script with this seed.  `done`: steps that returned;
-// `synced`: how many of them, from the start, are durable; one more may have been in progress.
-// Returns what is wrong, or empty.
-std::string verify_recovered_log(uint64_t seed, bool with_resets, uint64_t done, uint64_t synced,
-                                 const LogModel& found);
-
-// Checks a recovered state. It must match the model after `synced` to `done` + 1 writes.
-std::string verify_recovered_state(uint64_t seed, uint64_t done, uint64_t synced,
-                                   const StateModel& found);
 
 }  // namespace kvstore::check
