@@ -41,8 +41,7 @@ void read_growing_log(LogDriver& log, uint64_t written, uint64_t max_count, uint
   expect_ok_or("read from " + show(*first), status, KVS_E_END);
   if (got.empty()) expect_not_stale("the last entry according to read", *first - 1, written);
   for (const Entry& e : got) {
-    const std::string wrong = difference(make_entry(e.id.term, (*first)++, 20), e);
-    KIT_REQUIRE(wrong.empty(), wrong);
+    expect_no_difference(difference(make_entry(e.id.term, (*first)++, 20), e));
   }
   if (*first > 300) *first -= 250;
 }

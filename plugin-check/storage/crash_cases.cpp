@@ -190,8 +190,7 @@ void crash_in_restore(Context& c) {
     const Step step("in the next restore");
     StateDriver recovered(c, dir, 0);
     StateHistory::run(recovered, restore);
-    const std::string wrong = difference(restore.restored, recovered.contents());
-    KIT_REQUIRE(wrong.empty(), wrong);
+    expect_no_difference(difference(restore.restored, recovered.contents()));
   });
 }
 

@@ -322,8 +322,7 @@ void cut_after_crash(Context& c) {
       if (kKind == FirstCrash::kPowerCut) image.write(c.sub("second"));
       RecordedRun<History> second(c, "second", trace_until(recording.trace, crash.cut, kKind));
       typename History::Model model = second.history().initial;
-      const std::string wrong = first.history().mismatch(before, model);
-      KIT_REQUIRE(wrong.empty(), "open() found wrong content: " + wrong);
+      expect_no_difference(first.history().mismatch(before, model), "open() found wrong content: ");
       second.call(History::sync_call());
       for (const bool sync : {false, true}) second.call(History::next_write(&model, sync));
       second.close();

@@ -81,8 +81,7 @@ void log_failure_latches(Context& c) {
                 difference(log.model.entries.back(), got[0]));
     log.driver.reopen();
     if (log.driver.state().last.index == 11) log.model.apply(one_entry(11));
-    const std::string wrong = difference(log.model, log.driver.contents(), 0);
-    KIT_REQUIRE(wrong.empty(), "after close and open: " + wrong);
+    expect_no_difference(difference(log.model, log.driver.contents(), 0), "after close and open: ");
   }
   if (failures == 0) skip(kNoFaultHit);
 }
@@ -165,8 +164,8 @@ void open_fault_loop(Context& c) {
       try_open(c, c.sub("log"), 0);
       more = fault.hits() > 0 && !fault.expired();
     }
-    const std::string wrong = difference(log.model, LogDriver(c, "log", 0).contents(), 0);
-    KIT_REQUIRE(wrong.empty(), "in the next open: " + wrong);
+    expect_no_difference(difference(log.model, LogDriver(c, "log", 0).contents(), 0),
+                         "in the next open: ");
     return more;
   });
 }
@@ -211,8 +210,7 @@ void write_fault_loop(Context& c) {
     }
     const typename History::Model found = typename History::Driver(c, dir, 0).contents();
     // The call that failed may have taken effect too.
-    const std::string wrong = history.mismatch({synced, done + 1}, found);
-    KIT_REQUIRE(wrong.empty(), wrong);
+    expect_no_difference(history.mismatch({synced, done + 1}, found));
     return !waited;
   });
 }

@@ -71,8 +71,7 @@ void long_keys_are_stored(Context& c) {
   const auto found = state.driver.get_many(keys);
   ViewDriver view(state.driver);
   for (size_t i = 0; i < keys.size(); ++i) {
-    std::optional<std::string> value;
-    if (state.model.tables[0].contains(keys[i])) value = state.model.tables[0].at(keys[i]);
+    const std::optional<std::string> value = state.model.get(keys[i]);
     view.expect_get(keys[i], value);
     expect_value("get_many, for the key " + show(keys[i]) + ",", found[i], value);
   }

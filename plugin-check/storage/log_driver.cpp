@@ -150,8 +150,7 @@ void MirroredLog::refuse(const LogStep& step, kvs_status expected) {
 
 void MirroredLog::check() {
   const Step step("after " + last_step_);
-  const std::string wrong = difference(model, driver.contents(), model.base.index);
-  KIT_REQUIRE(wrong.empty(), wrong);
+  expect_no_difference(difference(model, driver.contents(), model.base.index));
   for (uint64_t index = model.base.index; index <= model.last().index; ++index) {
     expect_equal("the result of term(" + show(index) + ")", driver.term(index), model.term(index));
   }
@@ -168,8 +167,7 @@ void MirroredLog::check_after_reopen() {
     whole.hard = model.hard;
     whole.entries.insert(whole.entries.end(), model.entries.begin(), model.entries.end());
     whole.apply({.kind = LogStep::kCompact, .id = base});
-    const std::string wrong = difference(whole, driver.contents(), whole.base.index);
-    KIT_REQUIRE(wrong.empty(), wrong);
+    expect_no_difference(difference(whole, driver.contents(), whole.base.index));
     const LogStep again{.kind = LogStep::kCompact, .id = model.base};
     expect_ok(describe(again), driver.step(again));
   }

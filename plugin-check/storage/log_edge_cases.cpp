@@ -123,9 +123,8 @@ void expect_read(MirroredLog& log, uint64_t first, uint64_t max_count, uint64_t 
   expect_status("the call", log.driver.read(first, max_count, max_bytes, &got), status);
   expect_equal("the number of entries delivered", got.size(), count);
   for (size_t i = 0; i < got.size(); ++i) {
-    const std::string wrong =
-        difference(log.model.entries[first - log.model.base.index - 1 + i], got[i]);
-    KIT_REQUIRE(wrong.empty(), wrong);
+    expect_no_difference(
+        difference(log.model.entries[first - log.model.base.index - 1 + i], got[i]));
   }
 }
 

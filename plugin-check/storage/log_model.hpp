@@ -58,6 +58,11 @@ std::string difference(const Entry& expected, const Entry& found);
 // The base of `found` may be as old as `oldest_base`, because a compaction may be lost.
 std::string difference(const LogModel& expected, const LogModel& found, uint64_t oldest_base);
 
+// Fails the case with `prefix` and the difference, if there is one.
+inline void expect_no_difference(const std::string& difference, const std::string& prefix = {}) {
+  KIT_REQUIRE(difference.empty(), prefix + difference);
+}
+
 // Entries with content derived from their position.
 Entry make_entry(uint64_t term, uint64_t index, size_t bytes, uint64_t salt = 0);
 

@@ -34,7 +34,7 @@ void state_random(Context& c) {
       state.apply(script.next());
     }
     if (random.chance(2)) {
-      expect_equal("the mark that sync reported", state.driver.sync(), state.model.applied);
+      state.check_durable_mark();
     }
     if (random.chance(3)) state.check();
     if (random.chance(5) && views.size() < 8) {
@@ -43,8 +43,8 @@ void state_random(Context& c) {
     }
     if (random.chance(5) && !views.empty()) {
       const size_t at = random.below(views.size());
-      const std::string wrong = difference(views[at].first, views[at].second->contents());
-      KIT_REQUIRE(wrong.empty(), "in a view that was opened earlier: " + wrong);
+      expect_no_difference(difference(views[at].first, views[at].second->contents()),
+                           "in a view that was opened earlier: ");
       views.erase(views.begin() + static_cast<std::ptrdiff_t>(at));
     }
     if (random.chance(1)) {

@@ -21,16 +21,14 @@ void expect_recovery(Context& c, const std::string& dir, const History& history,
   {
     typename History::Driver driver(c, dir, 0);
     next.initial = driver.contents();
-    const std::string wrong = history.mismatch(progress, next.initial);
-    KIT_REQUIRE(wrong.empty(), "open() found wrong content: " + wrong);
+    expect_no_difference(history.mismatch(progress, next.initial), "open() found wrong content: ");
     const Step step("after the recovery");
     typename History::Model model = next.initial;
     next.calls = {History::next_write(&model, true)};
     History::run(driver, next.calls[0]);
   }
   const Step step("after the recovery, one more write and a reopen");
-  const std::string wrong = next.mismatch({1, 1}, typename History::Driver(c, dir, 0).contents());
-  KIT_REQUIRE(wrong.empty(), wrong);
+  expect_no_difference(next.mismatch({1, 1}, typename History::Driver(c, dir, 0).contents()));
 }
 
 // The constructor opens the instance.  Make any number of calls, and end with close() or test().

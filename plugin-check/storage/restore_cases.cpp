@@ -51,7 +51,7 @@ void commit_moves_the_marks(Context& c) {
   fill_old_state(state);
   state.restore(other_content());
   const Step step("after restore_commit at " + show(state.model.applied));
-  expect_equal("the mark that sync reported", state.driver.sync(), state.model.applied);
+  state.check_durable_mark();
   state.refuse({{put("x", "y")}, {1, 21}, "", false}, KVS_E_INVALID);  // the old mark's successor
   const auto found = state.driver.get_many({"old1", ""});
   expect_value("get_many of a key of the old state", found[0], std::nullopt);
@@ -164,7 +164,7 @@ void mark_moves_backwards(Context& c) {
   state.restore(other_content());
   const Step step("after restore_commit moved the mark from index 900 to 500");
   state.check();
-  expect_equal("the mark that sync reported", state.driver.sync(), state.model.applied);
+  state.check_durable_mark();
   state.write({put("new", "1")});
   state.check_after_reopen();
 }

@@ -35,14 +35,10 @@ std::vector<std::string> awkward_keys() {
           "\xFF\xFF\xFF"s};
 }
 
-void expect_durable_mark(MirroredState& state) {
-  expect_equal("the mark that sync reported", state.driver.sync(), state.model.applied);
-}
-
 void new_state_is_empty(Context& c) {
   MirroredState state(c);
   state.check_after_reopen();
-  expect_durable_mark(state);
+  state.check_durable_mark();
 }
 
 void byte_order(Context& c) {
@@ -276,22 +272,19 @@ void sync_reports_the_mark(Context& c) {
   MirroredState state(c);
   for (int i = 0; i < 5; ++i) {
     state.write({put("k" + std::to_string(i), "v")});
-    expect_durable_mark(state);
+    state.check_durable_mark();
   }
   state.write({put("x", "y")}, true);
-  expect_durable_mark(state);
+  state.check_durable_mark();
   state.check_after_reopen();
-  expect_durable_mark(state);
+  state.check_durable_mark();
 }
 
 void expect_many(MirroredState& state, const std::vector<std::string>& keys, uint32_t table) {
   const auto found = state.driver.get_many(keys, table);
   for (size_t i = 0; i < keys.size(); ++i) {
-    const StateModel::Table& pairs = state.model.tables[table];
-    std::optional<std::string> expected;
-    if (pairs.contains(keys[i])) expected = pairs.at(keys[i]);
     expect_value("get_many in table " + show(table) + ", for the key " + show(keys[i]) + ",",
-                 found[i], expected);
+                 found[i], state.model.get(keys[i], table));
   }
 }
 

@@ -150,8 +150,7 @@ void ViewDriver::expect_scan(const StateModel& model, const Scan& options) {
 }
 
 void ViewDriver::expect_contents(const StateModel& model) {
-  const std::string wrong = difference(model, contents());
-  KIT_REQUIRE(wrong.empty(), wrong);
+  expect_no_difference(difference(model, contents()));
 }
 
 StateModel ViewDriver::contents() {

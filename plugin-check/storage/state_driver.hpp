@@ -144,6 +144,9 @@ class MirroredState {
   void refuse(const Batch& batch, kvs_status status);
   void check();
   void check_after_reopen();
+  void check_durable_mark() {
+    expect_equal("the mark that sync reported", driver.sync(), model.applied);
+  }
 
   StateDriver driver;
   StateModel model;

@@ -54,6 +54,9 @@ struct StateModel {
   std::string meta;
 
   void apply(const Batch& batch);
+  std::optional<std::string> get(const std::string& key, uint32_t table = 0) const {
+    return tables[table].contains(key) ? std::optional(tables[table].at(key)) : std::nullopt;
+  }
 };
 
 // Describes the difference, or returns "".

@@ -29,8 +29,7 @@ class BatchBuilder {
   // Puts `prefix`, followed by the value of `source` in table 0.
   BatchBuilder& share(std::string key, uint32_t table, const std::string& prefix,
                       const std::string& source) {
-    const auto found = model_.tables[0].find(source);
-    const std::string stored = found != model_.tables[0].end() ? found->second : "";
+    const std::string stored = model_.get(source).value_or("");
     Op op = put(std::move(key), prefix + stored, table);
     op.suffix = {0, source, stored.size()};
     return add(std::move(op));
