@@ -123,17 +123,11 @@ void crash_in_log_write(Context& c) {
 }
 
 void crash_in_log_compact(Context& c) {
-  LogStep call;
-  call.kind = LogStep::kCompact;
-  call.id = {3, 55};
-  crash_in_log_call(c, call);
+  crash_in_log_call(c, {.kind = LogStep::kCompact, .id = {3, 55}});
 }
 
 void crash_in_log_reset(Context& c) {
-  LogStep call;
-  call.kind = LogStep::kReset;
-  call.id = {9, 200};
-  crash_in_log_call(c, call);
+  crash_in_log_call(c, {.kind = LogStep::kReset, .id = {9, 200}});
 }
 
 void write_synced(RecordedState& state, std::vector<Op> ops, const std::string& meta = {}) {

@@ -241,9 +241,7 @@ void lost_files(Context& c) {
   }
   lose_each_file(c, c.sub("log"), 600);
   LogDriver log(c, c.sub("log"), 0);
-  LogStep step;
-  step.sync = true;
-  step.entries = {make_entry(1, 601, 300)};
+  const LogStep step{.sync = true, .entries = {make_entry(1, 601, 300)}};
   expect_ok(describe(step), log.step(step));
   fs::copy(c.sub("log"), c.sub("killed"), fs::copy_options::recursive);
   lose_each_file(c, c.sub("killed"), 601);

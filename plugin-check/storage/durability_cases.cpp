@@ -107,13 +107,8 @@ void replace_files(RecordedLog& log, uint64_t /*seed*/) {
       write.entries = {make_entry(term, index, 25000)};
       log.call(std::move(write));
     }
-    LogStep step;
-    step.kind = LogStep::kCompact;
-    step.id = {term, base + 7};
-    log.call(step);
-    step.kind = LogStep::kReset;
-    step.id = {term, base + 100};
-    log.call(step);
+    log.call({.kind = LogStep::kCompact, .id = {term, base + 7}});
+    log.call({.kind = LogStep::kReset, .id = {term, base + 100}});
   }
 }
 

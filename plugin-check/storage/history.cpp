@@ -25,10 +25,7 @@ std::string log_difference(const LogModel& log, const LogModel& found, uint64_t 
   if (base <= log.base.index || !(log.last() == found.last()))
     return difference(log, found, oldest_base);
   LogModel compacted = log;
-  LogStep compact;
-  compact.kind = LogStep::kCompact;
-  compact.id = {log.term(base), base};
-  compacted.apply(compact);
+  compacted.apply({.kind = LogStep::kCompact, .id = {log.term(base), base}});
   return difference(compacted, found, oldest_base);
 }
 
@@ -79,9 +76,7 @@ void LogHistory::run(LogDriver& log, const LogStep& call) {
 }
 
 LogStep LogHistory::sync_call() {
-  LogStep call;
-  call.sync = true;
-  return call;
+  return {.sync = true};
 }
 
 LogStep LogHistory::next_write(LogModel* model, bool sync) {

@@ -30,11 +30,10 @@ void bounds(Context& c) {
   for (const std::string& lower : limits) {
     for (const std::string& upper : limits) {
       for (int flags = 0; flags < 4; ++flags) {
-        Scan scan;
-        scan.lower = lower;
-        scan.upper = upper;
-        scan.reverse = (flags & 1) != 0;
-        scan.keys_only = (flags & 2) != 0;
+        const Scan scan{.lower = lower,
+                        .upper = upper,
+                        .reverse = (flags & 1) != 0,
+                        .keys_only = (flags & 2) != 0};
         view.expect_scan(state.model, scan);
       }
     }
@@ -52,15 +51,11 @@ void batch_sizes(Context& c) {
   state.write(std::move(ops));
   ViewDriver view(state.driver);
   for (bool reverse : {false, true}) {
-    Scan scan;
-    scan.reverse = reverse;
     for (uint32_t cap : {1u, 2u, 7u, 1000u}) {
       for (uint64_t bytes :
            {uint64_t{0}, uint64_t{1}, uint64_t{200}, uint64_t{5000}, uint64_t{1} << 30}) {
-        scan.cap = cap;
-        scan.bytes_max = bytes;
         const Step step("with cap " + show(cap) + " and bytes_max " + show(bytes));
-        view.expect_scan(state.model, scan);
+        view.expect_scan(state.model, {.reverse = reverse, .cap = cap, .bytes_max = bytes});
       }
     }
   }
@@ -140,10 +135,8 @@ void several_iterators(Context& c) {
   MirroredState state(c);
   fill(state);
   ViewDriver view(state.driver);
-  Scan forward;
-  forward.cap = 1;
-  Scan backward = forward;
-  backward.reverse = true;
+  const Scan forward{.cap = 1};
+  const Scan backward{.reverse = true, .cap = 1};
   IterDriver a(state.driver.api(), view.handle(), forward);
   IterDriver b(state.driver.api(), view.handle(), backward);
   IterDriver other(state.driver.api(), view.handle(), forward);

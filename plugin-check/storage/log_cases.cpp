@@ -67,24 +67,19 @@ void hard_state(Context& c) {
 
 void vote_and_entries_in_one_write(Context& c) {
   MirroredLog log(c);
-  LogStep step;
-  step.sync = true;
-  step.hard = kvs_hard_state{4, 2, 0};
-  step.entries = {make_entry(4, 1, 10), make_entry(4, 2, 10)};
-  log.apply(step);
+  log.apply({.sync = true,
+             .hard = kvs_hard_state{4, 2, 0},
+             .entries = {make_entry(4, 1, 10), make_entry(4, 2, 10)}});
   log.check_after_reopen();
 }
 
 void empty_sync(Context& c) {
   MirroredLog log(c);
-  LogStep step;
-  step.sync = true;
-  log.apply(step);
+  log.apply({.sync = true});
   log.append(2, 1, 20, false);
-  log.apply(step);
+  log.apply({.sync = true});
   log.check_after_reopen();
-  step.sync = false;
-  log.apply(step);
+  log.apply({.sync = false});
   log.check();
 }
 
@@ -92,15 +87,11 @@ void gap_is_refused(Context& c) {
   MirroredLog log(c);
   log.append(3, 2);
   for (uint64_t index : {0u, 1u, 3u, 5u, 100u}) {
-    LogStep step;
-    step.sync = true;
-    step.hard = kvs_hard_state{50, 1, 1};
-    step.entries = {make_entry(2, index, 5)};
-    log.refuse(step, KVS_E_INVALID);
+    log.refuse(
+        {.sync = true, .hard = kvs_hard_state{50, 1, 1}, .entries = {make_entry(2, index, 5)}},
+        KVS_E_INVALID);
   }
-  LogStep second;
-  second.entries = {make_entry(2, 4, 5), make_entry(2, 6, 5)};
-  log.refuse(second, KVS_E_INVALID);
+  log.refuse({.entries = {make_entry(2, 4, 5), make_entry(2, 6, 5)}}, KVS_E_INVALID);
   log.driver.reopen();
   log.append(1, 2);
   log.check_after_reopen();
@@ -168,12 +159,11 @@ void truncate_out_of_range(Context& c) {
   log.append(10, 1);
   log.compact(4);
   for (uint64_t from : {0u, 1u, 4u, 12u, 1000u}) {
-    LogStep step;
-    step.sync = true;
-    step.hard = kvs_hard_state{9, 9, 9};
-    step.truncate_from = from;
-    step.entries = {make_entry(9, from, 5)};
-    log.refuse(step, KVS_E_INVALID);
+    log.refuse({.sync = true,
+                .hard = kvs_hard_state{9, 9, 9},
+                .truncate_from = from,
+                .entries = {make_entry(9, from, 5)}},
+               KVS_E_INVALID);
   }
   log.truncate(5, 0, 0);  // down to the base
   log.check_after_reopen();
@@ -184,12 +174,10 @@ void truncate_out_of_range(Context& c) {
 void vote_truncate_append_in_one(Context& c) {
   MirroredLog log(c);
   log.append(10, 1);
-  LogStep step;
-  step.sync = true;
-  step.hard = kvs_hard_state{3, 1, 5};
-  step.truncate_from = 6;
-  step.entries = {make_entry(2, 6, 30, 9), make_entry(3, 7, 0, 9)};
-  log.apply(step);
+  log.apply({.sync = true,
+             .hard = kvs_hard_state{3, 1, 5},
+             .truncate_from = 6,
+             .entries = {make_entry(2, 6, 30, 9), make_entry(3, 7, 0, 9)}});
   log.check_after_reopen();
 }
 

@@ -108,10 +108,7 @@ void MirroredLog::append(uint64_t count, uint64_t term, size_t bytes, bool sync)
 }
 
 void MirroredLog::vote(uint64_t term, uint64_t voted_for) {
-  LogStep step;
-  step.sync = true;
-  step.hard = kvs_hard_state{term, voted_for, model.last().index};
-  apply(step);
+  apply({.sync = true, .hard = kvs_hard_state{term, voted_for, model.last().index}});
 }
 
 void MirroredLog::truncate(uint64_t from, uint64_t count, uint64_t term) {
@@ -125,17 +122,12 @@ void MirroredLog::truncate(uint64_t from, uint64_t count, uint64_t term) {
 }
 
 void MirroredLog::compact(uint64_t index) {
-  LogStep step;
-  step.kind = LogStep::kCompact;
-  step.id = {(index >= model.base.index ? model : compacted_).term(index), index};
-  apply(step);
+  apply({.kind = LogStep::kCompact,
+         .id = {(index >= model.base.index ? model : compacted_).term(index), index}});
 }
 
 void MirroredLog::reset(uint64_t term, uint64_t index) {
-  LogStep step;
-  step.kind = LogStep::kReset;
-  step.id = {term, index};
-  apply(step);
+  apply({.kind = LogStep::kReset, .id = {term, index}});
 }
 
 void MirroredLog::refuse(const LogStep& step, kvs_status expected) {

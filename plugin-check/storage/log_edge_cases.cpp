@@ -35,13 +35,9 @@ void compact_repeatedly(Context& c) {
 
 void compact_beyond_last(Context& c) {
   MirroredLog log(c);
-  LogStep step;
-  step.kind = LogStep::kCompact;
-  step.id = {1, 1};
-  log.refuse(step, KVS_E_INVALID);
+  log.refuse({.kind = LogStep::kCompact, .id = {1, 1}}, KVS_E_INVALID);
   log.append(5, 1);
-  step.id = {1, 6};
-  log.refuse(step, KVS_E_INVALID);
+  log.refuse({.kind = LogStep::kCompact, .id = {1, 6}}, KVS_E_INVALID);
   log.check_after_reopen();
 }
 

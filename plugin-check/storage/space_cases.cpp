@@ -54,9 +54,7 @@ void small_beside_large(Context& c) {
                 "a " + name + " in a table with one small pair read " + show(bytes) +
                     " bytes from files; another table has values of 1 MiB");
   };
-  Scan keys;
-  keys.table = 1;
-  keys.keys_only = true;
+  const Scan keys{.table = 1, .keys_only = true};
   const auto view = [&] { return ViewDriver(state.api(), state.handle()); };
   measure("get", [&] { view().expect_get("small", "value", 1); });
   measure("get_many", [&] { state.get_many({"small"}, 1); });

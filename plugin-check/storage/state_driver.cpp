@@ -261,10 +261,7 @@ kvs_status StateDriver::write(const Batch& batch, std::string* message) {
     ops.back().value.len -= op.suffix->bytes;
     ops.push_back({KVS_KV_APPEND_STORED, op.suffix->table, sdk::slice(op.suffix->key), {}});
   }
-  kvs_applied applied{};
-  applied.struct_size = sizeof applied;
-  applied.at = batch.at;
-  applied.meta = sdk::slice(batch.meta);
+  const kvs_applied applied{sizeof applied, 0, batch.at, sdk::slice(batch.meta)};
   kvs_kv_batch b{};
   b.struct_size = sizeof b;
   b.flags = flag_if(batch.sync, KVS_KV_SYNC) | batch.other_flags;
@@ -341,10 +338,7 @@ void RestoreDriver::put(const StateModel& content) {
 }
 
 kvs_status RestoreDriver::commit(kvs_log_id at, const std::string& meta, std::string* message) {
-  kvs_applied applied{};
-  applied.struct_size = sizeof applied;
-  applied.at = at;
-  applied.meta = sdk::slice(meta);
+  const kvs_applied applied{sizeof applied, 0, at, sdk::slice(meta)};
   kvs_restore* r = std::exchange(restore_, nullptr);
   kvs_error err = sdk::make_error();
   const kvs_status status = api_.restore_commit(r, &applied, &err);
