@@ -92,9 +92,7 @@ kvs_status Server::try_start(kvs_error* err) {
 }
 
 void Server::start() {
-  kvs_error err = sdk::make_error();
-  const kvs_status status = try_start(&err);
-  expect_ok("start()", status, err.message);
+  expect_call("start()", KVS_OK, [&](kvs_error* err) { return try_start(err); });
   expect_ok("bound_address()", table_->bound_address(api_, sdk::append_to_string, &address_));
 }
 

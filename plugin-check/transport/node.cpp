@@ -135,9 +135,7 @@ kvs_status Node::try_start(kvs_error* err) {
 }
 
 void Node::start() {
-  kvs_error err = sdk::make_error();
-  const kvs_status status = try_start(&err);
-  expect_ok("start()", status, err.message);
+  expect_call("start()", KVS_OK, [&](kvs_error* err) { return try_start(err); });
 }
 
 void Node::stop() {

@@ -3,8 +3,8 @@
 // Method: senders and receivers that are slow, refuse, fail, abort or stop.
 #include <algorithm>
 #include <thread>
+#include <utility>
 
-#include <kvstore/sdk/guard.hpp>
 #include <kvstore/sdk/slice.hpp>
 
 #include "transport/cases.hpp"
@@ -32,10 +32,8 @@ class Stream {
   Stream(Node& from, const Node& to, const std::string& header = "header", uint64_t total = 0)
       : api_(from.api) {
     const kvs_slice slice = sdk::slice(header);
-    kvs_error err = sdk::make_error();
-    const kvs_status status =
-        api_.stream_open(from.raw(), to.id(), &slice, total, kLongMs, &handle_, &err);
-    expect_ok("stream_open()", status, err.message);
+    expect_call("stream_open()", KVS_OK, api_.stream_open, from.raw(), to.id(), &slice, total,
+                kLongMs, &handle_);
     KIT_REQUIRE(!to.streams().empty(), "stream_open() returned before the peer's on_stream() ran");
     sink = to.streams().back();
   }
