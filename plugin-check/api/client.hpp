@@ -12,7 +12,7 @@ namespace kvstore::check::api {
 
 enum Command : uint32_t { kPut = 1, kGet = 2, kWatch = 4 };
 
-// Skips the case unless these commands were given.  Call it first.
+// Skips the case unless these commands were given.
 void require_commands(const Context& context, uint32_t commands);
 
 // One running command, in a process group of its own.  The group is killed by the destructor, and

@@ -53,8 +53,7 @@ void expect_read_open_fails(Server& server, kvs_status status, bool at_once) {
 }
 
 void put_failures(Context& c) {
-  require_commands(c, kPut);
-  Server server(c);
+  Server server(c, {.needs = kPut});
   for (const kvs_status status : kFailures) {
     for (const bool at_once : {true, false}) expect_put_fails(server, status, at_once);
   }
@@ -62,8 +61,7 @@ void put_failures(Context& c) {
 }
 
 void get_failures(Context& c) {
-  require_commands(c, kGet);
-  Server server(c);
+  Server server(c, {.needs = kGet});
   for (const kvs_status status : kFailures) {
     for (const bool at_once : {true, false}) expect_read_open_fails(server, status, at_once);
   }
@@ -71,8 +69,7 @@ void get_failures(Context& c) {
 }
 
 void reader_failures(Context& c) {
-  require_commands(c, kGet);
-  Server server(c);
+  Server server(c, {.needs = kGet});
   server.expect_get(server.word());
   for (const kvs_status status : {KVS_E_CANCELLED, KVS_E_IO, KVS_E_CORRUPT}) {
     const Step step("the reader's get() or scan() returned " + status_name(status));
@@ -81,8 +78,8 @@ void reader_failures(Context& c) {
 }
 
 void unknown_status(Context& c) {
-  require_commands(c, kPut | kGet);
-  Server server(c, {.checked = false});  // the proxy accepts only known statuses from the host
+  // The proxy accepts only known statuses from the host.
+  Server server(c, {.needs = kPut | kGet, .checked = false});
   for (const bool at_once : {true, false}) {
     expect_put_fails(server, kUnknownStatus, at_once);
     expect_read_open_fails(server, kUnknownStatus, at_once);
@@ -91,14 +88,12 @@ void unknown_status(Context& c) {
 }
 
 void indeterminate_is_not_success(Context& c) {
-  require_commands(c, kPut);
-  Server server(c);
+  Server server(c, {.needs = kPut});
   for (const bool at_once : {true, false}) expect_put_fails(server, KVS_E_INDETERMINATE, at_once);
 }
 
 void indeterminate_is_not_resubmitted(Context& c) {
-  require_commands(c, kPut);
-  Server server(c);
+  Server server(c, {.needs = kPut});
   server.engine.remember_requests();
   Scripted response = failing(KVS_E_INDETERMINATE, false);
   response.lost = true;
@@ -123,8 +118,7 @@ void await_held(const Server& server, const Client& client) {
 }
 
 void response_follows_completion(Context& c) {
-  require_commands(c, kPut);
-  Server server(c);
+  Server server(c, {.needs = kPut});
   server.plan({.write = true, .hold = true});
   const Client put = server.client(kPut, server.word(), server.word());
   await_held(server, put);
@@ -136,8 +130,7 @@ void response_follows_completion(Context& c) {
 }
 
 void late_completion(Context& c) {
-  require_commands(c, kPut | kGet);
-  Server server(c);
+  Server server(c, {.needs = kPut | kGet});
   for (const Command command : {kPut, kGet}) {
     server.plan({.write = command == kPut, .hold = true});
     await_held(server, server.client(command, server.word(), server.word()));
@@ -150,8 +143,7 @@ void late_completion(Context& c) {
 }
 
 void stop_with_pending(Context& c) {
-  require_commands(c, kPut | kGet);
-  Server server(c);
+  Server server(c, {.needs = kPut | kGet});
   server.engine.hold();
   std::list<Client> puts, gets;
   for (int i = 0; i < 12; ++i) {

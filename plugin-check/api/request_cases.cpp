@@ -10,8 +10,7 @@ namespace kvstore::check::api {
 namespace {
 
 void put_once(Context& c) {
-  require_commands(c, kPut);
-  Server server(c);
+  Server server(c, {.needs = kPut});
   const std::string key = server.word();
   server.expect_put(key);
   server.expect_put(key);
@@ -21,8 +20,7 @@ void put_once(Context& c) {
 
 // Both kinds of reader have their own path through a plugin.
 void expect_gets(Context& c, bool ready) {
-  require_commands(c, kGet);
-  Server server(c);
+  Server server(c, {.needs = kGet});
   server.engine.set_readers_ready(ready);
   const std::string key = server.word();
   server.expect_get(key);
@@ -39,8 +37,7 @@ void ready_reader(Context& c) {
 }
 
 void get_is_linearizable(Context& c) {
-  require_commands(c, kGet);
-  Server server(c);
+  Server server(c, {.needs = kGet});
   server.expect_get(server.word());
   // A stale read that follows a linearizable one is at least as recent.
   const std::vector<DataCall> calls = server.calls();
@@ -50,8 +47,7 @@ void get_is_linearizable(Context& c) {
 
 // Other front ends can store such a value.  A protocol without large values may refuse it.
 void large_value(Context& c) {
-  require_commands(c, kGet);
-  Server server(c);
+  Server server(c, {.needs = kGet});
   const std::string key = server.word(), value = server.word((1 << 20) + 1000);
   server.engine.put(key, value);
   const Client get = server.client(kGet, key);
@@ -61,8 +57,7 @@ void large_value(Context& c) {
 }
 
 void borrowed_data(Context& c) {
-  require_commands(c, kGet);
-  Server server(c);
+  Server server(c, {.needs = kGet});
   std::list<Client> gets;
   std::vector<std::string> values;
   for (size_t bytes = 16; bytes <= 1 << 18; bytes *= 4) {
@@ -81,8 +76,7 @@ void borrowed_data(Context& c) {
 }
 
 void completions_do_not_block(Context& c) {
-  require_commands(c, kGet);
-  Server server(c);
+  Server server(c, {.needs = kGet});
   server.expect_get(server.word());
   const char* function = server.engine.blocking_call();
   KIT_REQUIRE(function == nullptr,
@@ -92,8 +86,7 @@ void completions_do_not_block(Context& c) {
 }
 
 void readers_are_closed(Context& c) {
-  require_commands(c, kGet);
-  Server server(c);
+  Server server(c, {.needs = kGet});
   for (const bool ready : {false, true}) {
     server.engine.set_readers_ready(ready);
     server.expect_get(server.word());
@@ -106,16 +99,14 @@ void readers_are_closed(Context& c) {
 }
 
 void readers_are_short_lived(Context& c) {
-  require_commands(c, kGet);
-  Server server(c);
+  Server server(c, {.needs = kGet});
   server.expect_get(server.word());
   await("read_close() after the response", [&] { return server.engine.open_readers() == 0; });
 }
 
 // Runs each command once, and returns the engine calls.
 std::vector<DataCall> calls_of_put_and_get(Context& c) {
-  require_commands(c, kPut | kGet);
-  Server server(c);
+  Server server(c, {.needs = kPut | kGet});
   server.expect_put(server.word());
   server.expect_get(server.word());
   return server.calls();
@@ -137,8 +128,7 @@ void calls_name_client(Context& c) {
 }
 
 void more_is_ended(Context& c) {
-  require_commands(c, kPut | kGet);
-  Server server(c);
+  Server server(c, {.needs = kPut | kGet});
   for (const Command command : {kPut, kGet}) {
     const Client client = server.client(command, server.word(), server.word());
     eventually([&] { return client.has_ended(); });
@@ -150,8 +140,7 @@ void more_is_ended(Context& c) {
 }
 
 void own_engine(Context& c) {
-  require_commands(c, kPut | kGet);
-  Server first(c), second(c);
+  Server first(c, {.needs = kPut | kGet}), second(c);
   const std::string key = first.word();
   first.expect_put(key);
   KIT_REQUIRE(second.calls().empty(), "a request to one instance reached the engine of another");

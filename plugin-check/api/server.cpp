@@ -52,6 +52,7 @@ Server::Server(Context& context, ServerOptions options)
       host_(*test_host()),
       table_(context.plugin.api),
       random_(next_seed(context)) {
+  require_commands(context, options_.needs);
   fail_without_unwinding();
   host_.log = log_or_fail;
   engine.set_stale_readers_ready(true);

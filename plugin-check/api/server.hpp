@@ -18,6 +18,7 @@
 namespace kvstore::check::api {
 
 struct ServerOptions {
+  uint32_t needs = 0;  // bits of Command; the case is skipped unless these commands were given
   std::string listen = "127.0.0.1:0";
   uint32_t flags = 0;
   bool checked = true;  // use the proxy

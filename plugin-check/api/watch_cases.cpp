@@ -27,7 +27,7 @@ bool covers(const WatchAsked& watch, const std::string& key) {
 // A server with one client that watches one key and has printed a first change.
 class Watched {
  public:
-  explicit Watched(Context& c) : server(c), key_(server.word()) {
+  explicit Watched(Context& c) : server(c, {.needs = kWatch}), key_(server.word()) {
     client.emplace(c, kWatch, server.address(), key_);
     eventually([&] { return find_watch() || client->has_ended(); });
     KIT_REQUIRE(find_watch(), "the plugin opened no watch on the key: " + client->describe());
@@ -92,7 +92,6 @@ class Watched {
 };
 
 void delivers_in_order(Context& c) {
-  require_commands(c, kWatch);
   Watched w(c);
   std::vector<std::string> values;
   for (int i = 0; i < 10; ++i) w.publish(values.emplace_back(w.server.word()));
@@ -108,7 +107,6 @@ void delivers_in_order(Context& c) {
 }
 
 void returns_credit(Context& c) {
-  require_commands(c, kWatch);
   Watched w(c);
   const uint64_t batches = 2 * std::min<uint64_t>(w.watches().credit(w.number), 1000) + 4;
   std::string value;
@@ -117,7 +115,6 @@ void returns_credit(Context& c) {
 }
 
 void callback_does_not_block(Context& c) {
-  require_commands(c, kWatch);
   Watched w(c);
   const Step step("while the client was not reading");
   w.flood();
@@ -125,14 +122,12 @@ void callback_does_not_block(Context& c) {
 }
 
 void slow_client(Context& c) {
-  require_commands(c, kWatch);
   Watched w(c);
   KIT_REQUIRE(!w.flood(), "the plugin gave credit for 64 MiB while the client was not reading");
   w.client.reset();
 }
 
 void ends_when_compacted(Context& c) {
-  require_commands(c, kWatch);
   Watched w(c);
   w.watches().end(w.number, KVS_E_COMPACTED, w.server.engine.put("other", "x"));
   const Step step("after the watch ended with COMPACTED");
@@ -142,7 +137,6 @@ void ends_when_compacted(Context& c) {
 }
 
 void closed_on_disconnect(Context& c) {
-  require_commands(c, kWatch);
   Watched w(c);
   w.client.reset();
   // The plugin may notice the disconnect only when it writes.
@@ -153,7 +147,6 @@ void closed_on_disconnect(Context& c) {
 }
 
 void closed_on_stop(Context& c) {
-  require_commands(c, kWatch);
   Watched w(c);
   const Watchdog watchdog("stop() to return while a client was watching");
   w.server.stop();  // the proxy reports open handles
