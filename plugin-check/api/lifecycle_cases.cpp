@@ -13,8 +13,8 @@ namespace kvstore::check::api {
 namespace {
 
 void expect_named(const kvs_error& err, const std::string& address) {
-  KIT_REQUIRE(std::string(err.message).find(address) != std::string::npos,
-              "the error " + show(err.message) + " does not name " + address);
+  KIT_REQUIRE(message_of(err).find(address) != std::string::npos,
+              "the error " + show(message_of(err)) + " does not name " + address);
 }
 
 void open_does_not_listen(Context& c) {
@@ -36,7 +36,7 @@ void address_in_use(Context& c) {
   Server second(c, {.listen = first.address(), .start = false});
   kvs_error err = sdk::make_error();
   const kvs_status status = second.try_start(&err);
-  expect_status("start()", status, KVS_E_IO, err.message);
+  expect_status("start()", status, KVS_E_IO, message_of(err));
   expect_named(err, first.address());
 }
 
@@ -45,7 +45,8 @@ void invalid_address(Context& c) {
     Server server(c, {.listen = address, .open = false});
     kvs_error err = sdk::make_error();
     const kvs_status status = server.try_open({test_host(), c.config, &err, {}});
-    expect_status("open() with the address " + show(address), status, KVS_E_INVALID, err.message);
+    expect_status("open() with the address " + show(address), status, KVS_E_INVALID,
+                  message_of(err));
     expect_named(err, address);
   }
 }

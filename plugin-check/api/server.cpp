@@ -62,7 +62,7 @@ Server::Server(Context& context, ServerOptions options)
   if (!options_.open) return;
   kvs_error err = sdk::make_error();
   const kvs_status status = try_open({test_host(), context.config, &err, {}});
-  expect_ok("open()", status, err.message);
+  expect_ok("open()", status, message_of(err));
   if (options_.start) start();
 }
 

@@ -22,9 +22,9 @@ void address_in_use(Context& c) {
   Node second(c, {.listen = first.address()}, false);
   kvs_error err = sdk::make_error();
   const kvs_status status = second.try_start(&err);
-  expect_status("start()", status, KVS_E_IO, err.message);
-  KIT_REQUIRE(std::string(err.message).find(first.address()) != std::string::npos,
-              "the error " + show(err.message) + " does not name " + first.address());
+  expect_status("start()", status, KVS_E_IO, message_of(err));
+  KIT_REQUIRE(message_of(err).find(first.address()) != std::string::npos,
+              "the error " + show(message_of(err)) + " does not name " + first.address());
 }
 
 void port_zero(Context& c) {

@@ -124,7 +124,7 @@ kvs_status Node::try_open(const Trial& trial) {
 void Node::open(const std::string& config) {
   kvs_error err = sdk::make_error();
   const kvs_status status = try_open({test_host(), config, &err, {}});
-  expect_ok("open()", status, err.message);
+  expect_ok("open()", status, message_of(err));
 }
 
 kvs_status Node::try_start(kvs_error* err) {
@@ -166,7 +166,7 @@ kvs_status Node::try_set_peer(kvs_node_id id, const std::string& address, uint32
 void Node::set_peer(kvs_node_id id, const std::string& address) {
   kvs_error err = sdk::make_error();
   const kvs_status status = try_set_peer(id, address, 0, &err);
-  expect_ok("peer_set() with the address " + show(address), status, err.message);
+  expect_ok("peer_set() with the address " + show(address), status, message_of(err));
 }
 
 kvs_status Node::remove_peer(kvs_node_id id) {
