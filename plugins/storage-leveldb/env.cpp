@@ -30,9 +30,7 @@ constexpr const char* kWalRecord = "WAL";
 constexpr const char* kTablesRecord = "TABLES";
 
 bool is_wal(const std::string& name) {
-  constexpr char kSuffix[] = ".log";
-  constexpr size_t kLength = sizeof kSuffix - 1;
-  return name.size() > kLength && name.compare(name.size() - kLength, kLength, kSuffix) == 0;
+  return name.ends_with(".log");
 }
 
 std::string leaf_of(const std::string& name) {
@@ -237,20 +235,11 @@ Status WalLatch::note(const Status& status) {
 }
 
 SafeEnv::SafeEnv(bool lowers_priority) : leveldb::EnvWrapper(leveldb::Env::Default()) {
-  background_ = std::thread([this, lowers_priority] {
+  background_ = std::jthread([this, lowers_priority](const std::stop_token& stop) {
     pthread_setname_np(pthread_self(), "leveldb-compact");
     if (lowers_priority) lower_priority();
-    run_background();
+    run_background(stop);
   });
-}
-
-SafeEnv::~SafeEnv() {
-  {
-    std::lock_guard lock(mutex_);
-    stopping_ = true;
-    ready_.notify_one();
-  }
-  background_.join();
 }
 
 Status SafeEnv::NewWritableFile(const std::string& name, leveldb::WritableFile** result) {
@@ -272,17 +261,13 @@ Status SafeEnv::NewWritableFile(const std::string& name, leveldb::WritableFile**
   if (status.ok()) status = open_writer(name, &waits_, &file);
   if (!status.ok()) return status;
   std::unique_ptr<leveldb::WritableFile> target(file);
-  std::unique_ptr<WalFile> wrapped;
   status = latch_.note(guarded_status([&] {
     WalRecord record(name, &waits_);
-    wrapped = std::make_unique<WalFile>(target.release(), std::move(record), &latch_, &skips_wal_);
+    *result = new WalFile(target.release(), std::move(record), &latch_, &skips_wal_);
   }));
   if (!status.ok()) return status;
-  {
-    std::lock_guard lock(mutex_);
-    current_wal_ = name;
-  }
-  *result = wrapped.release();
+  std::lock_guard lock(mutex_);
+  current_wal_ = name;
   return status;
 }
 
@@ -367,14 +352,10 @@ Status SafeEnv::sync_current_wal() {
     name = current_wal_;
   }
   if (name.empty()) return Status::OK();
-  int raw = ::open(name.c_str(), O_RDONLY | O_CLOEXEC);
-  if (raw < 0) {
-    // LevelDB has switched files and removed this one, so its content is in synced tables.
-    if (errno == ENOENT) return Status::OK();
-    return latch_.note(Status::IOError(name, std::strerror(errno)));
-  }
-  sdk::Fd fd(raw);
-  if (::fdatasync(fd.get()) == 0) return Status::OK();
+  const sdk::Fd fd(::open(name.c_str(), O_RDONLY | O_CLOEXEC));
+  // LevelDB has switched files and removed this one, so its content is in synced tables.
+  if (fd.get() < 0 && errno == ENOENT) return Status::OK();
+  if (fd.get() >= 0 && ::fdatasync(fd.get()) == 0) return Status::OK();
   return latch_.note(Status::IOError(name, std::strerror(errno)));
 }
 
@@ -389,11 +370,9 @@ void SafeEnv::wait_until_idle() {
   idle_.wait(lock, [this] { return tasks_.empty(); });
 }
 
-void SafeEnv::run_background() {
+void SafeEnv::run_background(const std::stop_token& stop) {
   std::unique_lock lock(mutex_);
-  for (;;) {
-    ready_.wait(lock, [this] { return stopping_ || !tasks_.empty(); });
-    if (tasks_.empty()) return;
+  while (ready_.wait(lock, stop, [this] { return !tasks_.empty(); })) {
     auto [function, arg] = tasks_.front();
     lock.unlock();
     function(arg);

@@ -42,7 +42,6 @@ class SafeEnv : public leveldb::EnvWrapper {
  public:
   // `lowers_priority` applies to the background thread.
   explicit SafeEnv(bool lowers_priority);
-  ~SafeEnv() override;
 
   leveldb::Status NewWritableFile(const std::string& name, leveldb::WritableFile** result) override;
   leveldb::Status NewRandomAccessFile(const std::string& name,
@@ -80,18 +79,17 @@ class SafeEnv : public leveldb::EnvWrapper {
  private:
   // Makes all completed writes to the current write-ahead file durable.
   leveldb::Status sync_current_wal();
-  void run_background();
+  void run_background(const std::stop_token& stop);
 
   std::atomic<bool> waits_{true};
   std::atomic<bool> skips_wal_{false};
   WalLatch latch_;
   std::mutex mutex_;
-  std::condition_variable ready_;
+  std::condition_variable_any ready_;
   std::condition_variable idle_;
   std::string current_wal_, current_manifest_;
   std::deque<std::pair<void (*)(void*), void*>> tasks_;  // including the running one
-  bool stopping_ = false;
-  std::thread background_;
+  std::jthread background_;  // last, so that it ends before the other members
 };
 
 }  // namespace kvstore::storage_leveldb

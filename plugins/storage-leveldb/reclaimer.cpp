@@ -56,16 +56,7 @@ uint64_t count_deletions(const std::vector<Written::Range>& ranges) {
 
 Reclaimer::Reclaimer(leveldb::DB* db, SpaceBudget* space, std::mutex* writes, pthread_t compactor)
     : db_(db), space_(space), writes_(writes), compactor_(compactor) {
-  thread_ = std::thread([this] { run(); });
-}
-
-Reclaimer::~Reclaimer() {
-  {
-    std::lock_guard lock(mutex_);
-    stopping_ = true;
-  }
-  wake_.notify_all();
-  thread_.join();
+  thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });
 }
 
 void Reclaimer::on_write(const Written& written) {
@@ -76,10 +67,12 @@ void Reclaimer::on_write(const Written& written) {
 // Returns false if the database is closing.
 bool Reclaimer::wait(uint64_t ms) {
   std::unique_lock lock(mutex_);
-  return !wake_.wait_for(lock, std::chrono::milliseconds(ms), [this] { return stopping_; });
+  wake_.wait_for(lock, stop_, std::chrono::milliseconds(ms), [] { return false; });
+  return !stop_.stop_requested();
 }
 
-void Reclaimer::run() {
+void Reclaimer::run(const std::stop_token& stop) {
+  stop_ = stop;
   pthread_setname_np(pthread_self(), "leveldb-reclaim");
   lower_priority();
   while (wait(kCheckIntervalMs)) {

@@ -39,9 +39,6 @@ class Reclaimer {
   // Keeps `space` up to date.  The caller must hold `writes` during each non-empty write.
   // `compactor` is LevelDB's background thread.
   Reclaimer(leveldb::DB* db, SpaceBudget* space, std::mutex* writes, pthread_t compactor);
-  Reclaimer(const Reclaimer&) = delete;
-  Reclaimer& operator=(const Reclaimer&) = delete;
-  ~Reclaimer();
 
   // Accounts for a completed write.  [any-thread]
   void on_write(const Written& written);
@@ -49,7 +46,7 @@ class Reclaimer {
  private:
   using Clock = std::chrono::steady_clock;
 
-  void run();
+  void run(const std::stop_token& stop);
   std::vector<Written::Range> take_due_ranges(uint64_t stored_bytes);
   void reclaim(const std::vector<Written::Range>& ranges);
   void cover(const Written::Range& range);
@@ -66,15 +63,15 @@ class Reclaimer {
   const pthread_t compactor_;
 
   std::mutex mutex_;
-  std::condition_variable wake_;
-  bool stopping_ = false;
+  std::condition_variable_any wake_;
+  std::stop_token stop_;
   Written written_;              // puts since the open, deletions since the last run
   uint64_t bytes_seen_ = 0;      // written_.put_bytes at the last check
   uint64_t deletions_seen_ = 0;  // likewise
   uint64_t quiet_checks_ = 0;
   bool first_check_ = true;
   Clock::time_point rests_until_;
-  std::thread thread_;
+  std::jthread thread_;  // last, so that it ends before the other members
 };
 
 }  // namespace kvstore::storage_leveldb
