@@ -26,9 +26,9 @@ sdk::Error corrupt_log(const std::string& what) {
 
 }  // namespace
 
-Log::Log(const sdk::StorageOptions& options) : host_(options.host), latch_(options.latch) {
+Log::Log(const sdk::StorageOptions& options) : latch_(options.latch) {
   const Options parsed = parse_options(options.config_json, Role::kLog, options.cache_percent);
-  db_ = std::make_unique<Database>(host_, options.dir + kDatabase, parsed, options.create);
+  db_ = std::make_unique<Database>(options.host, options.dir + kDatabase, parsed, options.create);
   create_or_recover(options.create);
   // LevelDB does not sync the name of the directory that it creates.
   if (options.create) sdk::sync_dir(options.dir);

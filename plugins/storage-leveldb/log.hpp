@@ -47,7 +47,6 @@ class Log {
   };
 
   void create_or_recover(bool create);
-  // Returns the term of the base or of an entry, which must exist.
   void recover_tail();
   void recover_garbage();
   Base base_at(const Snapshot& snapshot);
@@ -57,7 +56,6 @@ class Log {
   void swept(uint64_t count);
   void publish(const kvs_hard_state& hard, const Base& base, const kvs_log_id& last);
 
-  const kvs_host* host_;
   std::unique_ptr<Database> db_;
   sdk::FailureLatch& latch_;
 

@@ -39,6 +39,29 @@ Int get_be(const char* in) {
   return v;
 }
 
+// The type of each number decides its width on disk.
+template <typename... Ints>
+void append_be(std::string* out, Ints... numbers) {
+  char bytes[(sizeof(Ints) + ...)];
+  char* at = bytes;
+  ((put_be(at, numbers), at += sizeof(Ints)), ...);
+  out->append(bytes, sizeof bytes);
+}
+template <typename... Ints>
+std::string encode_be(Ints... numbers) {
+  std::string out;
+  append_be(&out, numbers...);
+  return out;
+}
+// Returns false, and changes nothing, unless `in` has exactly the size of the numbers.
+template <typename... Ints>
+bool decode_be(std::string_view in, Ints*... numbers) {
+  if (in.size() != (sizeof(Ints) + ...)) return false;
+  const char* at = in.data();
+  ((*numbers = get_be<Ints>(at), at += sizeof(Ints)), ...);
+  return true;
+}
+
 struct EntryKey {
   EntryKey(uint32_t epoch, uint64_t index) {
     bytes[0] = kEntryPrefix;
@@ -60,11 +83,8 @@ inline std::optional<EntryPosition> parse_entry_key(std::string_view key) {
 }
 
 inline void encode_entry(const kvs_entry& e, std::string* out) {
-  char header[kEntryHeaderBytes];
-  put_be(header, e.id.term);
-  put_be(header + 8, e.kind);
-  put_be(header + 12, e.crc32c);
-  out->assign(header, sizeof header);
+  out->clear();
+  append_be(out, e.id.term, e.kind, e.crc32c);
   if (e.data.len > 0) out->append(reinterpret_cast<const char*>(e.data.data), e.data.len);
 }
 // Returns false if `value` is too short.  The entry's data points into `value`.
@@ -83,31 +103,17 @@ struct Base {
   uint32_t epoch = 0;
 };
 inline std::string encode_base(const Base& base) {
-  char out[20];
-  put_be(out, base.id.term);
-  put_be(out + 8, base.id.index);
-  put_be(out + 16, base.epoch);
-  return {out, sizeof out};
+  return encode_be(base.id.term, base.id.index, base.epoch);
 }
 inline bool decode_base(std::string_view value, Base* base) {
-  if (value.size() != 20) return false;
-  base->id = {get_be<uint64_t>(value.data()), get_be<uint64_t>(value.data() + 8)};
-  base->epoch = get_be<uint32_t>(value.data() + 16);
-  return true;
+  return decode_be(value, &base->id.term, &base->id.index, &base->epoch);
 }
 
 inline std::string encode_hard_state(const kvs_hard_state& hard) {
-  char out[24];
-  put_be(out, hard.term);
-  put_be(out + 8, hard.voted_for);
-  put_be(out + 16, hard.commit);
-  return {out, sizeof out};
+  return encode_be(hard.term, hard.voted_for, hard.commit);
 }
 inline bool decode_hard_state(std::string_view value, kvs_hard_state* hard) {
-  if (value.size() != 24) return false;
-  *hard = {get_be<uint64_t>(value.data()), get_be<uint64_t>(value.data() + 8),
-           get_be<uint64_t>(value.data() + 16)};
-  return true;
+  return decode_be(value, &hard->term, &hard->voted_for, &hard->commit);
 }
 
 }  // namespace kvstore::storage_leveldb

@@ -11,15 +11,11 @@
 namespace kvstore::storage_leveldb {
 namespace {
 
-sdk::Error corrupt(const std::string& what) {
-  return sdk::Error(KVS_E_CORRUPT, "leveldb state: " + what);
-}
-
 kvs_log_id applied_of(Database& db) {
   std::string value;
   kvs_log_id at{};
   if (!db.get(kAppliedKey, nullptr, &value) || !decode_applied(value, &at)) {
-    throw corrupt("the applied mark is missing or damaged");
+    throw corrupt_state("the applied mark is missing or damaged");
   }
   return at;
 }
@@ -50,7 +46,7 @@ State::State(const sdk::StorageOptions& options)
   const bool create = options.create;
   const uint64_t number =
       options.salvages ? generations_.current_or_only() : generations_.current();
-  if (number == 0 && !create) throw corrupt("CURRENT is missing in " + options.dir);
+  if (number == 0 && !create) throw corrupt_state("CURRENT is missing in " + options.dir);
   generations_.remove_others(number);
   sdk::GenerationDir dir = create ? generations_.create() : generations_.open(number);
   current_ = std::make_shared<Generation>(host_, std::move(dir), options_, create);

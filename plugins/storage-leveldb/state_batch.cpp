@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <vector>
 
-#include <kvstore/sdk/guard.hpp>
 #include <kvstore/sdk/slice.hpp>
 
 #include "change_buffer.hpp"
@@ -75,9 +74,7 @@ bool try_write(Database& db, std::span<const kvs_kv_op> ops, const kvs_log_id& a
 }
 
 void append_bytes(std::string* out, const kvs_slice& s) {
-  char length[8];
-  put_be(length, static_cast<uint64_t>(s.len));
-  out->append(length, sizeof length);
+  append_be(out, static_cast<uint64_t>(s.len));
   out->append(sdk::view(s));
 }
 
@@ -88,8 +85,7 @@ class RedoReader {
 
   bool at_end() const { return rest_.empty(); }
   std::string_view take(size_t count) {
-    if (rest_.size() < count)
-      throw sdk::Error(KVS_E_CORRUPT, "leveldb state: the redo record is truncated");
+    if (rest_.size() < count) throw corrupt_state("the redo record is truncated");
     std::string_view out = rest_.substr(0, count);
     rest_.remove_prefix(count);
     return out;
@@ -151,7 +147,7 @@ void finish_interrupted_write(Database& db) {
     op.kind = static_cast<uint32_t>(head[0]);
     op.table = static_cast<uint32_t>(head[1]);
     if (op.table >= KVS_STATE_TABLES || op.kind < KVS_KV_PUT || op.kind > KVS_KV_DELETE_RANGE) {
-      throw sdk::Error(KVS_E_CORRUPT, "leveldb state: the redo record has an invalid operation");
+      throw corrupt_state("the redo record has an invalid operation");
     }
     op.key = in.bytes();
     op.value = in.bytes();

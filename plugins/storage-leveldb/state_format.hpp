@@ -23,6 +23,7 @@
 #include <string_view>
 
 #include <kvstore/abi/state.h>
+#include <kvstore/sdk/guard.hpp>
 #include <kvstore/sdk/slice.hpp>
 
 #include "log_format.hpp"
@@ -42,6 +43,10 @@ constexpr std::string_view kRedoKey =
 constexpr uint32_t kOwnTable = 0x10;
 constexpr std::string_view kValueListKey = "V";  // in kOwnTable
 
+inline sdk::Error corrupt_state(const std::string& what) {
+  return sdk::Error(KVS_E_CORRUPT, "leveldb state: " + what);
+}
+
 // Prefixes `key` with its table.  The result points into `out`, a reusable buffer.
 inline std::string_view table_key(uint32_t table, std::string_view key, std::string* out) {
   out->assign(1, static_cast<char>(table));
@@ -56,15 +61,10 @@ inline std::string range_end(uint32_t table, std::string_view end) {
 }
 
 inline std::string encode_applied(const kvs_log_id& at) {
-  char out[16];
-  put_be(out, at.term);
-  put_be(out + 8, at.index);
-  return {out, sizeof out};
+  return encode_be(at.term, at.index);
 }
 inline bool decode_applied(std::string_view value, kvs_log_id* at) {
-  if (value.size() != 16) return false;
-  *at = {get_be<uint64_t>(value.data()), get_be<uint64_t>(value.data() + 8)};
-  return true;
+  return decode_be(value, &at->term, &at->index);
 }
 
 }  // namespace kvstore::storage_leveldb

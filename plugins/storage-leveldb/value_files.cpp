@@ -40,17 +40,6 @@ constexpr size_t kPositionBytes = 24;
 constexpr size_t kListEntryBytes = 16;
 constexpr std::string_view kValueFileSuffix = ".val";
 
-sdk::Error damaged(const std::string& what) {
-  return sdk::Error(KVS_E_CORRUPT, "leveldb state: " + what);
-}
-
-template <typename Int>
-void append_be(Int number, std::string* out) {
-  char bytes[sizeof number];
-  put_be(bytes, number);
-  out->append(bytes, sizeof bytes);
-}
-
 void unpack(const Reference& reference, const char* stored, char* body) {
   size_t bytes = 0;
   if (reference.stored_bytes == reference.body_bytes) {
@@ -58,7 +47,8 @@ void unpack(const Reference& reference, const char* stored, char* body) {
   } else if (!snappy::GetUncompressedLength(stored, reference.stored_bytes, &bytes) ||
              bytes != reference.body_bytes ||
              !snappy::RawUncompress(stored, reference.stored_bytes, body)) {
-    throw damaged("a value in file " + std::to_string(reference.file) + " cannot be decompressed");
+    throw corrupt_state("a value in file " + std::to_string(reference.file) +
+                        " cannot be decompressed");
   }
 }
 
@@ -82,13 +72,13 @@ ValueFile::ValueFile(std::string path, const std::atomic<bool>* waits, uint64_t 
       bytes_(synced_bytes),
       writeback_end_(synced_bytes),
       synced_bytes_(synced_bytes) {
-  if (fd_.get() < 0 && errno == ENOENT) throw damaged(path_ + " is missing");
+  if (fd_.get() < 0 && errno == ENOENT) throw corrupt_state(path_ + " is missing");
   struct stat status {};
   if (fd_.get() < 0 || ::fstat(fd_.get(), &status) != 0)
     throw sdk::system_error("open", path_, errno);
   if (std::cmp_less(status.st_size, synced_bytes)) {
-    throw damaged(path_ + " has " + std::to_string(status.st_size) + " bytes instead of " +
-                  std::to_string(synced_bytes));
+    throw corrupt_state(path_ + " has " + std::to_string(status.st_size) + " bytes instead of " +
+                        std::to_string(synced_bytes));
   }
   ::fcntl(fd_.get(), F_SETFL, O_NOATIME);
 }
@@ -139,7 +129,7 @@ uint64_t ValueFile::sync(bool* is_new) {
 }
 
 sdk::Error ValueFile::damage_at(uint64_t offset, const std::string& why) const {
-  return damaged(path_ + ": the value at offset " + std::to_string(offset) + why);
+  return corrupt_state(path_ + ": the value at offset " + std::to_string(offset) + why);
 }
 
 void ValueFile::read(uint64_t offset, std::span<char> out) const {
@@ -167,7 +157,8 @@ void ValueFile::verify(const Reference& reference, const char* stored) const {
 
 std::optional<Reference> ValueList::parse(std::string_view stored) const {
   if (marker.empty() || !stored.starts_with(marker)) return std::nullopt;
-  if (stored.size() < kMarkerBytes + kPositionBytes) throw damaged("a reference is truncated");
+  if (stored.size() < kMarkerBytes + kPositionBytes)
+    throw corrupt_state("a reference is truncated");
   const char* at = stored.data() + kMarkerBytes;
   return Reference{get_be<uint64_t>(at),      get_be<uint32_t>(at + 8),
                    get_be<uint32_t>(at + 12), get_be<uint32_t>(at + 16),
@@ -177,11 +168,8 @@ std::optional<Reference> ValueList::parse(std::string_view stored) const {
 std::string_view ValueList::encode(std::string_view prefix, const Reference& reference,
                                    std::string* out) const {
   out->assign(marker);
-  append_be(reference.file, out);
-  append_be(reference.offset, out);
-  append_be(reference.stored_bytes, out);
-  append_be(reference.body_bytes, out);
-  append_be(reference.checksum, out);
+  append_be(out, reference.file, reference.offset, reference.stored_bytes, reference.body_bytes,
+            reference.checksum);
   return out->append(prefix).append(reference.head);
 }
 
@@ -229,17 +217,14 @@ void ValueList::read_all(std::span<BodyRead> reads) const {
 const ValueFile& ValueList::file_of(const Reference& reference) const {
   const auto file = files.find(reference.file);
   if (file == files.end())
-    throw damaged("a value is in the unknown file " + std::to_string(reference.file));
+    throw corrupt_state("a value is in the unknown file " + std::to_string(reference.file));
   return *file->second;
 }
 
 std::string ValueList::sync() const {
   std::string record = marker;
   bool has_new_file = false;
-  for (const auto& [number, file] : files) {
-    append_be(number, &record);
-    append_be(file->sync(&has_new_file), &record);
-  }
+  for (const auto& [number, file] : files) append_be(&record, number, file->sync(&has_new_file));
   if (has_new_file)
     sdk::sync_dir(std::filesystem::path(files.begin()->second->path()).parent_path());
   return record;
@@ -275,7 +260,7 @@ uint64_t ValueWriter::count_files(std::string_view record) {
 
 void ValueWriter::open(std::string_view record, bool salvages) {
   if (!record.empty() && record.size() % kListEntryBytes != kMarkerBytes)
-    throw damaged("the list of value files is damaged");
+    throw corrupt_state("the list of value files is damaged");
   ValueList list;
   list.marker = record.substr(0, kMarkerBytes);
   for (size_t at = kMarkerBytes; at < record.size(); at += kListEntryBytes) {
@@ -322,7 +307,7 @@ std::string ValueWriter::infer_record(leveldb::Iterator& pairs) const {
     if (sdk::unless_damaged([&] { list.read_stored(reference, body.data()); }))
       ++votes[list.marker];
   }
-  if (votes.empty()) throw damaged("the list of value files is lost");
+  if (votes.empty()) throw corrupt_state("the list of value files is lost");
   list.marker =
       std::ranges::max_element(votes, {}, [](const auto& one) { return one.second; })->first;
   return list.sync();
@@ -382,7 +367,7 @@ void ValueWriter::start_file() {
   append_pending();
   auto list = std::make_shared<ValueList>(*list_);
   std::random_device random;
-  while (list->marker.size() < kMarkerBytes) append_be(uint32_t{random()}, &list->marker);
+  while (list->marker.size() < kMarkerBytes) append_be(&list->marker, uint32_t{random()});
   list->active = ++newest_;
   list->files[newest_] = std::make_shared<ValueFile>(path_of(newest_), waits_);
   active_bytes_ = 0;
