@@ -85,7 +85,7 @@ sdk::Error unreadable(const std::string& path, uint64_t index) {
 
 Log::Log(const sdk::StorageOptions& options)
     : path_(options.dir + kSegments),
-      segment_bytes_(parse_options(options.config_json).segment_bytes),
+      segment_bytes_(parse_segment_bytes(options.config_json)),
       salvages_(options.salvages),
       latch_(options.latch) {
   if (options.create) {
@@ -288,14 +288,18 @@ void Log::preallocate() {
   tail_.resize(tail_.size() + std::min(wanted, room));
 }
 
-void Log::compact(const kvs_log_id& upto) {
+void Log::move_base(RecordKind kind, const kvs_log_id& base) {
   make_room(sizeof(RecordHeader));
   {
     std::lock_guard lock(mutex_);
-    add({RecordKind::kBase, 0, 0, 0, 0, 0, upto.term, upto.index}, {});
+    add({kind, 0, 0, 0, 0, 0, base.term, base.index}, {});
   }
   flush();
   remove_dead_segments();
+}
+
+void Log::compact(const kvs_log_id& upto) {
+  move_base(RecordKind::kBase, upto);
   // The active segment cannot be removed, and a nearly full disk may get no writes that fill it.
   const uint64_t free = sdk::free_bytes(path_);
   if (free < kEarlyCloseBytesMin ||
@@ -306,13 +310,7 @@ void Log::compact(const kvs_log_id& upto) {
 }
 
 void Log::reset(const kvs_log_id& base) {
-  make_room(sizeof(RecordHeader));
-  {
-    std::lock_guard lock(mutex_);
-    add({RecordKind::kReset, 0, 0, 0, 0, 0, base.term, base.index}, {});
-  }
-  flush();
-  remove_dead_segments();
+  move_base(RecordKind::kReset, base);
 }
 
 // Removes segments without live entries.  The record that made them obsolete must be durable.

@@ -50,6 +50,7 @@ class Log {
   void flush();
   void preallocate();
   void begin_segment();
+  void move_base(RecordKind kind, const kvs_log_id& base);
   void remove_dead_segments();
   void free_in_background(std::vector<std::shared_ptr<Segment>> removed);
 

@@ -15,12 +15,11 @@ const char kConfigSchema[] = R"json({
   }
 })json";
 
-Options parse_options(const kvs_slice& config_json) {
+uint64_t parse_segment_bytes(const kvs_slice& config_json) {
   sdk::Options in(config_json, kConfigSchema);
-  Options out{};
-  out.segment_bytes = in.number("segment_bytes");
+  const uint64_t bytes = in.number("segment_bytes");
   in.reject_unknown();
-  return out;
+  return bytes;
 }
 
 }  // namespace kvstore::log_file

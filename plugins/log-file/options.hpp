@@ -10,11 +10,7 @@ namespace kvstore::log_file {
 // JSON Schema of the options, published in the manifest.
 extern const char kConfigSchema[];
 
-struct Options {
-  uint64_t segment_bytes;
-};
-
 // Throws sdk::Error(INVALID) that names the offending option as a JSON pointer.
-Options parse_options(const kvs_slice& config_json);
+uint64_t parse_segment_bytes(const kvs_slice& config_json);
 
 }  // namespace kvstore::log_file

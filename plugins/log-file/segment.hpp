@@ -69,7 +69,6 @@ class Segment {
 
   const SegmentHeader& header() const { return header_; }
   BlockFile& file() { return file_; }
-  const BlockFile& file() const { return file_; }
 
   // Records the end offset of the frames in the header.
   void close(uint64_t end, bool is_continued);
