@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include <sys/socket.h>
 #include <thrift/transport/TTransportException.h>
 
 namespace kvstore::transport_thrift {
@@ -78,11 +77,6 @@ Channel::Channel(Context& context, int fd)
           std::make_shared<Protocol>(transport_, kResponseFrameMax, kResponseFrameMax, true, true)),
       client_(protocol_) {
   tune(fd, context.settings.dead_peer_timeout_ms);
-}
-
-void Channel::interrupt() noexcept {
-  interrupted_.store(true);
-  ::shutdown(fd(), SHUT_RDWR);
 }
 
 void Channel::rethrow_as_error() {

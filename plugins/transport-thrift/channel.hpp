@@ -1,7 +1,6 @@
 // An outgoing connection. After the handshake, one thread at a time uses it.
 #pragma once
 
-#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <exception>
@@ -59,8 +58,8 @@ class Channel {
   void flush() { transport_->flush(); }
 
   // Makes every pending and later call fail at once.
-  void interrupt() noexcept;
-  bool interrupted() const noexcept { return interrupted_.load(); }
+  void interrupt() noexcept { transport_->interrupt(); }
+  bool interrupted() const noexcept { return transport_->interrupted(); }
   int fd() const noexcept { return transport_->fd(); }
   bool is_http() const noexcept { return transport_->is_http(); }
 
@@ -70,7 +69,6 @@ class Channel {
   std::shared_ptr<FrameTransport> transport_;
   std::shared_ptr<Protocol> protocol_;
   wire::PeerLinkClient client_;
-  std::atomic<bool> interrupted_{false};
 };
 
 using Channels = std::vector<std::shared_ptr<Channel>>;

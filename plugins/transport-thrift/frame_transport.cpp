@@ -62,7 +62,10 @@ FrameTransport::FrameTransport(int fd, sdk::Host host, uint32_t frame_bytes_max)
       frame_bytes_max_(frame_bytes_max),
       ahead_(new uint8_t[kBufferBytes]) {}
 
-FrameTransport::~FrameTransport() = default;
+void FrameTransport::interrupt() noexcept {
+  interrupted_.store(true);
+  ::shutdown(fd_, SHUT_RDWR);
+}
 
 void FrameTransport::set_frame_bytes_max(uint32_t n) {
   frame_bytes_max_ = n;
@@ -80,34 +83,26 @@ bool FrameTransport::finish() noexcept {
   return close_gracefully(fd_, host_, deadline_ns_);
 }
 
+// Returns the timeout for the socket, where 0 means none.
 int FrameTransport::remaining_ms() const {
+  if (deadline_ns_ == 0) return 0;
   uint64_t now = host_.now_ns();
   if (now >= deadline_ns_) throw TTransportException(TTransportException::TIMED_OUT, "timed out");
   return static_cast<int>(std::min<uint64_t>((deadline_ns_ - now) / 1'000'000 + 1, 3'600'000));
 }
 
-void FrameTransport::arm_receive() {
-  if (deadline_ns_ == 0 && !receive_armed_) return;
-  socket_->setRecvTimeout(deadline_ns_ == 0 ? 0 : remaining_ms());
-  receive_armed_ = deadline_ns_ != 0;
-}
-
-void FrameTransport::arm_send() {
-  if (deadline_ns_ == 0 && !send_armed_) return;
-  socket_->setSendTimeout(deadline_ns_ == 0 ? 0 : remaining_ms());
-  send_armed_ = deadline_ns_ != 0;
-}
-
 uint32_t FrameTransport::read_socket(uint8_t* to, uint32_t n) {
   if (is_tls()) return tls_->read(to, n, deadline_ns_);
-  arm_receive();
+  if (deadline_ns_ != 0 || receive_armed_) socket_->setRecvTimeout(remaining_ms());
+  receive_armed_ = deadline_ns_ != 0;
   return socket_->read(to, n);
 }
 
 // Writes at least one byte and returns the count.
 uint32_t FrameTransport::write_socket(const uint8_t* from, uint32_t n) {
   if (is_tls()) return tls_->write(from, n, deadline_ns_);
-  arm_send();
+  if (deadline_ns_ != 0 || send_armed_) socket_->setSendTimeout(remaining_ms());
+  send_armed_ = deadline_ns_ != 0;
   const uint32_t sent = socket_->write_partial(from, n);
   if (sent == 0) throw TTransportException(TTransportException::TIMED_OUT, "timed out");
   return sent;

@@ -57,7 +57,10 @@ class FrameTransport : public apache::thrift::transport::TFramedTransport {
  public:
   // Takes ownership of the connected socket `fd`.
   FrameTransport(int fd, sdk::Host host, uint32_t frame_bytes_max);
-  ~FrameTransport() override;
+
+  // [any-thread] Makes every pending and later read or write fail at once.
+  void interrupt() noexcept;
+  bool interrupted() const noexcept { return interrupted_.load(); }
 
   // Sets the deadline for all later reads and writes; 0 means none. After the deadline, they throw
   // TTransportException(TIMED_OUT).
@@ -103,8 +106,6 @@ class FrameTransport : public apache::thrift::transport::TFramedTransport {
   void prepare_frame(uint32_t size);
   uint32_t finish_frame() noexcept;
   int remaining_ms() const;
-  void arm_receive();
-  void arm_send();
 
   std::shared_ptr<apache::thrift::transport::TSocket> socket_;
   std::unique_ptr<TlsSocket> tls_;  // null on a plain connection; destroyed before the socket
@@ -116,6 +117,7 @@ class FrameTransport : public apache::thrift::transport::TFramedTransport {
   bool send_armed_ = false;
   bool in_frame_ = false;
   bool http_ = false;
+  std::atomic<bool> interrupted_{false};
   uint32_t flushed_bytes_ = 0;  // the part of the written frame that try_flush() has sent
   std::unique_ptr<Frame, FrameRelease> frame_;
   std::unique_ptr<uint8_t[]> ahead_;  // read ahead: [ahead_begin_, ahead_end_)

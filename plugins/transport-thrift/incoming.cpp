@@ -14,11 +14,6 @@ using apache::thrift::protocol::TProtocol;
 
 constexpr uint32_t kHandshakeFrameMax = 16 << 10;  // limits allocations before the handshake
 
-void set(wire::Answer& answer, kvs_status status, const std::string& message) {
-  answer.status = status;
-  answer.message = message;
-}
-
 // Extends the generated dispatcher to enforce the order of calls and to read `deliver` without
 // copies.
 class Dispatcher : public wire::PeerLinkProcessor {
@@ -51,21 +46,16 @@ Incoming::Incoming(Context& context, int fd, OnHandshake on_handshake)
   tune(fd, context.settings.dead_peer_timeout_ms);
 }
 
-void Incoming::interrupt() noexcept {
-  interrupted_.store(true);
-  ::shutdown(transport_->fd(), SHUT_RDWR);
-}
-
 void Incoming::run() {
   try {
     serve();
   } catch (const std::exception& e) {
-    if (!interrupted_.load()) {
+    if (!transport_->interrupted()) {
       context_.counters.connections_closed++;
       context_.complain("connection from " + remote_ + " closed", e.what());
     }
   }
-  end_stream(interrupted_.load() ? KVS_E_CLOSED : KVS_E_UNREACHABLE);
+  end_stream(transport_->interrupted() ? KVS_E_CLOSED : KVS_E_UNREACHABLE);
   ::shutdown(transport_->fd(), SHUT_RDWR);
 }
 
@@ -97,7 +87,7 @@ void Incoming::accept_tls(uint64_t deadline_ns) {
     transport_->start_tls(context_.tls.accept(transport_->fd()));
   } catch (const sdk::Error& why) {
     ending_ = true;
-    if (interrupted_.load()) return;
+    if (transport_->interrupted()) return;
     context_.counters.handshakes_refused++;
     context_.complain("TLS handshake from " + remote_ + " failed", why.what());
     transport_->finish();  // lets the other side read the alert
@@ -128,14 +118,21 @@ bool Incoming::handle_deliver(TProtocol& in) {
   return true;
 }
 
+// A failed call ends the connection.
+void Incoming::respond(wire::Answer& answer, kvs_status status, std::string_view failure) {
+  answer.status = status;
+  if (status == KVS_OK) return;
+  answer.message = failure;
+  ending_ = true;
+}
+
 void Incoming::hello(wire::Answer& answer, const wire::Handshake& theirs) {
   try {
     accept_handshake(answer, theirs);
   } catch (const sdk::Error& why) {
     context_.counters.handshakes_refused++;
     context_.complain("handshake from " + remote_ + " refused", why.what());
-    set(answer, why.code(), why.what());
-    ending_ = true;
+    respond(answer, why.code(), why.what());
   }
 }
 
@@ -173,18 +170,14 @@ void Incoming::refuse(const int32_t status, const std::string& message) {
 
 void Incoming::streamOpen(wire::Answer& answer, const std::string& header, const int64_t total) {
   if (header.size() > kStreamHeaderBytesMax) {
-    set(answer, KVS_E_INVALID, "the stream's header is larger than 4 KiB");
-    ending_ = true;
-    return;
+    return respond(answer, KVS_E_INVALID, "the stream's header is larger than 4 KiB");
   }
   uint32_t others = context_.incoming_streams.fetch_add(1);
   if (others >= context_.settings.incoming_streams_max) {
     context_.incoming_streams.fetch_sub(1);
-    set(answer, KVS_E_BUSY,
-        "the node is already receiving " + std::to_string(others) +
-            " streams (incoming_streams_max)");
-    ending_ = true;
-    return;
+    return respond(answer, KVS_E_BUSY,
+                   "the node is already receiving " + std::to_string(others) +
+                       " streams (incoming_streams_max)");
   }
   open_stream(answer, header, static_cast<uint64_t>(total));
   if (!streaming_) context_.incoming_streams.fetch_sub(1);
@@ -198,18 +191,15 @@ void Incoming::open_stream(wire::Answer& answer, const std::string& header, uint
   info.header = sdk::slice(header);
   kvs_status status = context_.events.on_stream(context_.events.ctx, &info, &stream_);
   streaming_ = status == KVS_OK;
-  ending_ = !streaming_;
-  set(answer, status, streaming_ ? "" : "refused by the host");
+  respond(answer, status, "refused by the host");
 }
 
 void Incoming::streamChunk(wire::Answer& answer, const std::string& data) {
   kvs_slice chunk = sdk::slice(data);
   kvs_status status = stream_.write(stream_.ctx, &chunk);
   context_.counters.bytes_received += data.size();
-  set(answer, status, status == KVS_OK ? "" : "the host failed to write a chunk");
-  if (status == KVS_OK) return;
-  end_stream(status);
-  ending_ = true;
+  respond(answer, status, "the host failed to write a chunk");
+  if (status != KVS_OK) end_stream(status);
 }
 
 void Incoming::streamFinish(wire::Answer& answer) {
@@ -217,7 +207,7 @@ void Incoming::streamFinish(wire::Answer& answer) {
   streaming_ = false;
   ending_ = true;
   context_.incoming_streams.fetch_sub(1);
-  set(answer, status, status == KVS_OK ? "" : "the host failed to finish the stream");
+  respond(answer, status, "the host failed to finish the stream");
 }
 
 void Incoming::streamAbort() {

@@ -9,6 +9,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <thread>
 #include <vector>
 
@@ -29,7 +30,7 @@ class Incoming : public wire::PeerLinkNull {
 
   void run();
   // [any-thread] Makes run() return soon.
-  void interrupt() noexcept;
+  void interrupt() noexcept { transport_->interrupt(); }
   // [any-thread] Returns the peer's id, or 0 until the handshake succeeds.
   kvs_node_id peer() const noexcept { return peer_.load(std::memory_order_acquire); }
 
@@ -50,6 +51,7 @@ class Incoming : public wire::PeerLinkNull {
   void accept_tls(uint64_t deadline_ns);
   void accept_handshake(wire::Answer& answer, const wire::Handshake& theirs);
   void open_stream(wire::Answer& answer, const std::string& header, uint64_t total);
+  void respond(wire::Answer& answer, kvs_status status, std::string_view failure);
   void end_stream(kvs_status why);
 
   Context& context_;
@@ -58,7 +60,6 @@ class Incoming : public wire::PeerLinkNull {
   std::shared_ptr<Protocol> protocol_;
   const std::string remote_;
   std::atomic<kvs_node_id> peer_{0};
-  std::atomic<bool> interrupted_{false};
   int32_t kind_ = 0;
   bool ending_ = false;  // close after responding to the current call
   bool streaming_ = false;

@@ -80,7 +80,7 @@ void Peer::close() {
   }
   interrupt_.cancel();
   std::unique_lock lock(mutex_);
-  quiet_.wait(lock, [this] { return emitting_ == 0 && !in_session_; });
+  quiet_.wait(lock, [this] { return emitting_ == 0 && session_ == 0; });
 }
 
 void Peer::join() {
@@ -201,7 +201,6 @@ void Peer::report_connect_failure(const std::string& why, bool is_tls) {
 bool Peer::begin_session() {
   std::lock_guard lock(mutex_);
   if (closed_ || redial_) return false;
-  in_session_ = true;
   session_ = context_.next_session++;
   trouble_.clear();
   return true;
@@ -222,7 +221,6 @@ void Peer::serve(Channels channels) {
   for (auto& lane : lanes_) lane->close();
   {
     std::lock_guard lock(mutex_);
-    in_session_ = false;
     session_ = 0;
     quiet_.notify_all();
   }

@@ -84,9 +84,8 @@ class Peer {
   bool backing_off_ = false;
   bool poked_ = false;
   bool closed_ = false;
-  bool in_session_ = false;  // lanes are being opened, open, or being closed by the link thread
   uint32_t emitting_ = 0;
-  uint64_t session_ = 0;
+  uint64_t session_ = 0;  // not 0 while the link thread opens, uses or closes the lanes
   std::string trouble_;
 
   // Link thread only.

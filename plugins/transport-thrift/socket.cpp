@@ -44,10 +44,7 @@ void set_int(int fd, int level, int name, int value) noexcept {
 // Returns 0 when connected, ETIMEDOUT on timeout, ECANCELED when woken, or another errno value.
 int finish_connect(int fd, uint32_t timeout_ms, int wake_fd) {
   pollfd polled[2] = {{fd, POLLOUT, 0}, {wake_fd, POLLIN, 0}};
-  int ready = 0;
-  do {
-    ready = poll(polled, 2, static_cast<int>(timeout_ms));
-  } while (ready < 0 && errno == EINTR);
+  const auto ready = TEMP_FAILURE_RETRY(poll(polled, 2, static_cast<int>(timeout_ms)));
   if (ready < 0) return errno;
   if (ready == 0) return ETIMEDOUT;
   if (polled[1].revents != 0) return ECANCELED;
@@ -75,19 +72,16 @@ Address parse_address(std::string_view text) {
 }
 
 WakeFd::WakeFd() : fd_(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) {
-  if (fd_ < 0) throw sdk::Error(KVS_E_IO, "eventfd: " + cause(errno), errno);
-}
-WakeFd::~WakeFd() {
-  ::close(fd_);
+  if (fd() < 0) throw sdk::Error(KVS_E_IO, "eventfd: " + cause(errno), errno);
 }
 
 void WakeFd::notify() noexcept {
   uint64_t one = 1;
-  [[maybe_unused]] ssize_t n = ::write(fd_, &one, sizeof one);  // if full, already signalled
+  [[maybe_unused]] ssize_t n = ::write(fd(), &one, sizeof one);  // if full, already signalled
 }
 void WakeFd::drain() noexcept {
   uint64_t count = 0;
-  [[maybe_unused]] ssize_t n = ::read(fd_, &count, sizeof count);
+  [[maybe_unused]] ssize_t n = ::read(fd(), &count, sizeof count);
 }
 
 int connect_to(const sdk::SocketAddress& address, uint32_t timeout_ms, int wake_fd) {

@@ -11,6 +11,7 @@
 #include <string>
 #include <string_view>
 
+#include <kvstore/sdk/file.hpp>
 #include <kvstore/sdk/host.hpp>
 #include <kvstore/sdk/host_addresses.hpp>
 #include <kvstore/sdk/text/host_port.hpp>
@@ -26,16 +27,13 @@ Address parse_address(std::string_view text);
 class WakeFd {
  public:
   WakeFd();  // throws sdk::Error(KVS_E_IO)
-  ~WakeFd();
-  WakeFd(const WakeFd&) = delete;
-  WakeFd& operator=(const WakeFd&) = delete;
 
   void notify() noexcept;
   void drain() noexcept;
-  int fd() const noexcept { return fd_; }
+  int fd() const noexcept { return fd_.get(); }
 
  private:
-  int fd_;
+  const sdk::Fd fd_;
 };
 
 // Connects within `timeout_ms` and returns a blocking descriptor. Throws sdk::Error: UNREACHABLE

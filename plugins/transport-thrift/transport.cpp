@@ -106,11 +106,7 @@ void Transport::peer_remove(kvs_node_id id) {
   std::shared_ptr<Peer> peer;
   {
     std::unique_lock lock(peers_mutex_);
-    auto it = peers_.find(id);
-    if (it != peers_.end()) {
-      peer = std::move(it->second);
-      peers_.erase(it);
-    }
+    if (auto node = peers_.extract(id)) peer = std::move(node.mapped());
   }
   if (peer != nullptr) {
     peer->close();

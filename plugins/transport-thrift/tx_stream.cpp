@@ -11,20 +11,21 @@ template <typename Fn>
 void TxStream::guarded(Fn&& fn) {
   if (failed_ != KVS_OK) throw sdk::Error(failed_, failure_);
   try {
-    try {
-      fn();
-    } catch (const sdk::Error& e) {
-      if (!interrupt_.cancelled()) throw;
-      throw sdk::Error(KVS_E_CLOSED, "the transport was stopped");
-    }
+    fn();
   } catch (const sdk::Error& e) {
-    failed_ = e.code();
-    failure_ = e.what();
-    throw;
+    const sdk::Error why =
+        interrupt_.cancelled() ? sdk::Error(KVS_E_CLOSED, "the transport was stopped") : e;
+    failed_ = why.code();
+    failure_ = why.what();
+    throw sdk::Error(why);
   }
 }
 
-void TxStream::accept(const wire::Answer& answer, const char* what) {
+// Runs fn(client, answer), and throws if the receiver reports a failure.
+template <typename Fn>
+void TxStream::call(const char* what, uint64_t deadline_ns, Fn&& fn) {
+  wire::Answer answer;
+  channel_->call(deadline_ns, [&](wire::PeerLinkClient& c) { fn(c, answer); });
   if (answer.status == KVS_OK) return;
   throw sdk::Error(checked_status(answer.status),
                    "the receiver ended the stream (" + std::string(what) + "): " + answer.message);
@@ -41,11 +42,9 @@ void TxStream::open(kvs_node_id to, Remote& remote, const kvs_slice& header, uin
         std::chrono::milliseconds(timeout_ms), interrupt_, [&](const sdk::SocketAddress& at) {
           return dial(context_, interrupt_, {to, remote.address().host, at, kStreamKind}, deadline);
         });
-    wire::Answer answer;
-    channel_->call(deadline, [&](wire::PeerLinkClient& c) {
+    call("open", deadline, [&](auto& c, wire::Answer& answer) {
       c.streamOpen(answer, std::string(sdk::view(header)), static_cast<int64_t>(total_bytes));
     });
-    accept(answer, "open");
   });
 }
 
@@ -57,20 +56,16 @@ void TxStream::write(const kvs_slice& chunk, uint32_t timeout_ms) {
                                           std::to_string(context_.settings.chunk_bytes_max()));
     }
     chunk_.assign(sdk::view(chunk));
-    wire::Answer answer;
-    channel_->call(context_.deadline_in(timeout_ms),
-                   [&](wire::PeerLinkClient& c) { c.streamChunk(answer, chunk_); });
-    accept(answer, "write");
+    call("write", context_.deadline_in(timeout_ms),
+         [&](auto& c, wire::Answer& answer) { c.streamChunk(answer, chunk_); });
     context_.counters.bytes_sent += chunk.len;
   });
 }
 
 void TxStream::finish(uint32_t timeout_ms) {
   guarded([&] {
-    wire::Answer answer;
-    channel_->call(context_.deadline_in(timeout_ms),
-                   [&](wire::PeerLinkClient& c) { c.streamFinish(answer); });
-    accept(answer, "finish");
+    call("finish", context_.deadline_in(timeout_ms),
+         [](auto& c, wire::Answer& answer) { c.streamFinish(answer); });
   });
 }
 

@@ -32,7 +32,8 @@ class TxStream {
  private:
   template <typename Fn>
   void guarded(Fn&& fn);
-  void accept(const wire::Answer& answer, const char* what);
+  template <typename Fn>
+  void call(const char* what, uint64_t deadline_ns, Fn&& fn);
 
   Context& context_;
   Interrupt interrupt_;
