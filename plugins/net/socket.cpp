@@ -107,10 +107,7 @@ Socket::Io Socket::discard(std::span<char> room) const {
 }
 
 Socket::Io Socket::receive_plain(std::span<char> room, int flags, size_t* got) const {
-  ssize_t n = 0;
-  do {
-    n = ::recv(fd_, room.data(), room.size(), MSG_DONTWAIT | flags);
-  } while (n < 0 && errno == EINTR);
+  const ssize_t n = TEMP_FAILURE_RETRY(::recv(fd_, room.data(), room.size(), MSG_DONTWAIT | flags));
   if (n == 0) return Io::kEnd;
   if (n < 0) return io_error();
   *got = static_cast<size_t>(n);
@@ -130,10 +127,8 @@ Socket::Io Socket::send(std::string_view bytes, size_t* sent) {
 }
 
 Socket::Io Socket::send_plain(std::string_view bytes, size_t* sent) const {
-  ssize_t n = 0;
-  do {
-    n = ::send(fd_, bytes.data(), bytes.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
-  } while (n < 0 && errno == EINTR);
+  const ssize_t n =
+      TEMP_FAILURE_RETRY(::send(fd_, bytes.data(), bytes.size(), MSG_DONTWAIT | MSG_NOSIGNAL));
   if (n < 0) return io_error();
   *sent = static_cast<size_t>(n);
   return Io::kOk;
