@@ -207,9 +207,10 @@ def test_a_backup_replaces_lost_replicas_and_keeps_the_settings():
         staged = first.data_dir / "restores/events"
         staged.mkdir(parents=True)
         (staged / "restore.snapshot").write_text("damaged")
-        client(first, *recover, code=5)
+        for dry_run in ["--dry-run"], []:
+            assert "unusable backup" in client(first, *recover, *dry_run, code=5)
+        equal(ok(first, "GET", "/keyspaces/events")["group"], group)
         shutil.rmtree(staged)
-        await_loss(first)
         assert "none is left" in client(first, "keyspace", "move", "events", first.name, *recover[-3:], code=5)
         client(first, "snapshot", "restore", file, "--data-dir", first.data_dir, "--as-keyspace=events")
         assert "with 2 keys" in client(first, *recover, "--protocol=grpc", port=first.grpc_port)

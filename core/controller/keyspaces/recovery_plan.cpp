@@ -8,6 +8,7 @@
 #include <fmt/ranges.h>
 #include <nlohmann/json.hpp>
 
+#include "node/arguments.hpp"
 #include "node/json_bytes.hpp"
 
 namespace kvstore::node {
@@ -86,6 +87,10 @@ Result<Survivors> choose_backup(const RecoveryRequest& request, const Keyspace& 
                               "node must be running this release, and able to read the files",
                               node->name, keyspace.name));
   }
+  const std::string backup =
+      node != nullptr ? survey.backup_settings(node->id).value_or("{}") : "{}";
+  if (const std::optional<std::string> problem = Arguments(backup).text("problem"))
+    return cannot_recover(keyspace, fmt::format("has an unusable backup: {}", *problem));
   if (const std::string risk = damage_risk(keyspace, survey); !risk.empty() && !request.force)
     return cannot_recover(keyspace, risk);
   return Survivors{{}, request.backup_node};

@@ -1,9 +1,13 @@
 #include "runtime/keyspaces/replica_host.hpp"
 
 #include <chrono>
+#include <filesystem>
 #include <utility>
 
+#include <kvstore/sdk/text/json.hpp>
+
 #include <fmt/format.h>
+#include <nlohmann/json.hpp>
 #include <pthread.h>
 #include <unistd.h>
 
@@ -24,6 +28,22 @@ constexpr uint64_t kRestoreMarginBytes = 16 << 20;
 
 bool restores(const Keyspace& keyspace, raft::NodeId replica) {
   return keyspace.is_restored && keyspace.founders.find(replica) != nullptr;
+}
+
+// See LocalReplicas::find_backups_with().  The Raft thread calls this, so it reads only the start
+// of the file.  The restore command has verified the rest.
+std::string describe_backup(const std::string& folder, const seal::KeyPtr& key, bool encrypts) {
+  if (!has_staged_backup(folder)) return "";
+  std::error_code ignored;  // another kind of file could block
+  if (!std::filesystem::is_regular_file(layout::path(folder, layout::kRestoreSnapshot), ignored))
+    return planned_settings(folder);
+  int pieces = 0;
+  const auto stop_early = [&] { return Status(++pieces > 1 ? Code::kCancelled : Code::kOk); };
+  Status usable = find_restore_file(folder, nullptr, /*bootstrap=*/true, key, stop_early).status();
+  if (usable.ok() || pieces > 1) usable = encrypts ? Status() : check_may_decrypt(folder, key);
+  auto settings = sdk::parse_json<nlohmann::json>(planned_settings(folder));
+  if (!usable.ok()) settings["problem"] = usable.message();
+  return settings.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
 // Returns null if the replica's folder is only the remains of a deletion or a creation.
@@ -109,9 +129,9 @@ Status ReplicaHost::start(const Identity& identity) {
   registry_->set_self(identity);
   report_survivors();
   if (Status s = follow_catalog(); !s.ok()) return s;
-  const auto find_backup = [dir = data_dir()](const std::string& name) {
-    const std::string folder = layout::restore_folder(dir, name);
-    return has_staged_backup(folder) ? planned_settings(folder) : "";
+  const auto find_backup = [dir = data_dir(), key = options_.master_keys.restore_key,
+                            encrypts = keys_->keyring() != nullptr](const std::string& name) {
+    return describe_backup(layout::restore_folder(dir, name), key, encrypts);
   };
   registry_->report([find_backup](LocalReplicas& to) { to.find_backups_with(find_backup); });
   is_starting_ = false;
