@@ -206,9 +206,13 @@ def test_a_backup_replaces_lost_replicas_and_keeps_the_settings():
         equal(ok(first, "GET", "/keyspaces/events")["group"], group)
         staged = first.data_dir / "restores/events"
         staged.mkdir(parents=True)
-        (staged / "restore.snapshot").write_text("damaged")
-        for dry_run in ["--dry-run"], []:
-            assert "unusable backup" in client(first, *recover, *dry_run, code=5)
+        whole = file.read_bytes()
+        for snapshot, plan in (b"damaged", None), (whole[:9], None), (whole, '{"format":99}'):
+            (staged / "restore.snapshot").write_bytes(snapshot)
+            if plan:
+                (staged / "restore.json").write_text(plan)
+            for dry_run in ["--dry-run"], []:
+                assert "unusable backup" in client(first, *recover, *dry_run, code=5)
         equal(ok(first, "GET", "/keyspaces/events")["group"], group)
         shutil.rmtree(staged)
         assert "none is left" in client(first, "keyspace", "move", "events", first.name, *recover[-3:], code=5)

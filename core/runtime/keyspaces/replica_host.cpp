@@ -30,17 +30,16 @@ bool restores(const Keyspace& keyspace, raft::NodeId replica) {
   return keyspace.is_restored && keyspace.founders.find(replica) != nullptr;
 }
 
-// See LocalReplicas::find_backups_with().  The Raft thread calls this, so it reads only the start
-// of the file.  The restore command has verified the rest.
+// See LocalReplicas::find_backups_with().
 std::string describe_backup(const std::string& folder, const seal::KeyPtr& key, bool encrypts) {
   if (!has_staged_backup(folder)) return "";
-  std::error_code ignored;  // another kind of file could block
-  if (!std::filesystem::is_regular_file(layout::path(folder, layout::kRestoreSnapshot), ignored))
-    return planned_settings(folder);
-  int pieces = 0;
-  const auto stop_early = [&] { return Status(++pieces > 1 ? Code::kCancelled : Code::kOk); };
-  Status usable = find_restore_file(folder, nullptr, /*bootstrap=*/true, key, stop_early).status();
-  if (usable.ok() || pieces > 1) usable = encrypts ? Status() : check_may_decrypt(folder, key);
+  for (const char* name : {layout::kRestoreSnapshot, layout::kRestorePlan}) {
+    std::error_code ignored;  // reading a pipe would block the Raft thread
+    if (std::filesystem::is_other(layout::path(folder, name), ignored))
+      return planned_settings(folder);
+  }
+  Status usable = check_header_and_plan(folder, key);
+  if (usable.ok() && !encrypts) usable = check_may_decrypt(folder, key);
   auto settings = sdk::parse_json<nlohmann::json>(planned_settings(folder));
   if (!usable.ok()) settings["problem"] = usable.message();
   return settings.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);

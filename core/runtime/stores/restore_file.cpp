@@ -374,6 +374,18 @@ Status check_may_join(const ProcessOptions& options, const wire::ClusterId& clus
                   options.replica.data_dir, cluster_id_text(cluster)));
 }
 
+Status check_header_and_plan(const std::string& folder, const seal::KeyPtr& key) {
+  RestoreFile file;
+  file.path = layout::path(folder, layout::kRestoreSnapshot);
+  file.key = key;
+  wire::SnapshotFileReader reader;
+  if (Status s = read_file(file, /*whole=*/false, &reader); !s.ok()) return s;
+  if (Status s = reader.check_feature_level(); !s.ok()) return with_path(file.path, s);
+  file.header = *reader.header();
+  file.fingerprint = reader.fingerprint();
+  return read_plan(folder, &file);
+}
+
 Status check_may_decrypt(const std::string& folder, const seal::KeyPtr& key) {
   if (!key || plan_or_defaults(folder).allows_plaintext) return Status();
   const Result<wire::SnapshotFileHeader> header = read_restore_header(folder, key);

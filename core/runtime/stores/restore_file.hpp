@@ -91,6 +91,8 @@ Status defer_restore(ProcessOptions* options);
 // --if-new, returns INVALID on the first initial member, and for the cluster that the file is from.
 Status check_may_join(const ProcessOptions& options, const wire::ClusterId& cluster);
 
+// Does the checks of find_restore_file() that need only the start of the file.
+Status check_header_and_plan(const std::string& folder, const seal::KeyPtr& key);
 // For a node without encryption.  INVALID if `folder` has a file of an encrypted cluster that
 // is itself encrypted with `key`, unless its plan allows plaintext.
 Status check_may_decrypt(const std::string& folder, const seal::KeyPtr& key);
