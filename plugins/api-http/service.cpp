@@ -298,8 +298,10 @@ void Service::fetch_cluster_id() {
   fetch_status();  // its result may come too late for this request
   try {
     std::string id = keyspaces.describe(KVS_KEYSPACE_DEFAULT).at("cluster_id");
+    // An instance for another keyspace gets no status.  Its keyspace is known only from data.
+    const bool has_data = keyspaces.group_of(keyspaces.own()) != 0;
     std::lock_guard lock(status_->mutex);
-    status_->cluster_id.set(std::move(id), /*has_data=*/false);
+    status_->cluster_id.set(std::move(id), has_data);
   } catch (const EngineError&) {
     // A host without keyspaces has the id only in its status.
   }
