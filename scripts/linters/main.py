@@ -1,4 +1,5 @@
 """Runs each linter on the new files of its language.  See README.md."""
+import functools
 import hashlib
 import json
 import os
@@ -29,7 +30,7 @@ class Job:
     command: tools.Command
     cwd: Path
     variables: dict[str, str] = field(default_factory=dict)
-    stamp: Path | None = None  # exists if the same input has passed before
+    stamp: Callable[[], Path] | None = None  # the file that exists if the current input has passed
 
 
 def groups(files: Iterable[Path], key: Callable[[Path], Path]) -> dict[Path, list[Path]]:
@@ -71,13 +72,16 @@ class Linters:
         checker = tools.output_of(["clang-tidy-22", "--version"], HERE) + config.read_text()
         stamps = tools.cache() / "clang-tidy" / hashlib.sha256(checker.encode()).hexdigest()
         stamps.mkdir(parents=True, exist_ok=True)
+
+        def stamp(target: units.Target, sources: list[Path]) -> Path:
+            return stamps / units.fingerprint(self.root, target, sources, files)
         for number, (target, sources) in enumerate(units.plan(self.root, self.build, files).items()):
             # The static analyzer examines included sources only in a file with this name.
             unit = self.scratch / f"UnifiedSource{number}{target.suffix}"
             unit.write_text("".join(f'#include "{source}"\n' for source in sources))
             yield Job("clang-tidy", ["clang-tidy-22", "--quiet", f"--config-file={config}",
                                      unit, "--", *target.flags, "-fno-caret-diagnostics"], self.root,
-                      stamp=stamps / units.fingerprint(self.root, target, sources, files))
+                      stamp=functools.partial(stamp, target, sources))
 
     def python(self) -> Iterator[Job]:
         if not (files := list(filter(is_python, self.files))):
@@ -117,7 +121,8 @@ class Linters:
 
     def findings(self, job: Job) -> str:
         """Runs a job and returns its findings in new files, or all its output if it broke."""
-        if job.stamp and job.stamp.exists():
+        stamp = job.stamp() if job.stamp else None
+        if stamp and stamp.exists():
             return ""
         done = tools.run(job.command, job.cwd, **job.variables)
         output = done.stdout + done.stderr
@@ -128,8 +133,8 @@ class Linters:
         ends = [*(start.start() for start in starts), len(output)][1:]
         found = "".join(output[start.start():end] for start, end in zip(starts, ends, strict=True)
                         if (file := (job.cwd / start[1]).resolve()) in self.files or not file.exists())
-        if job.stamp and not found:
-            job.stamp.touch()
+        if stamp and job.stamp and not found and job.stamp() == stamp:  # a file may have been edited meanwhile
+            stamp.touch()
         return found
 
 
