@@ -97,10 +97,8 @@ TEST_CASE("two leaders in one term: the node stops") {
 TEST_CASE("an empty node follows the leader of another cluster in the same term") {
   NodeFixture node{Configuration()};
   node.receive(NodeFixture::message(Type::kHeartbeat, 2, 2));
-  node.out.messages.clear();
   node.receive(NodeFixture::message(Type::kHeartbeat, 3, 2));
-  node.persist();
-  CHECK(std::ranges::count(node.out.messages, NodeId{3}, &Message::to) != 0);
+  CHECK(node.node().leader() == NodeId{3});
 }
 
 TEST_CASE("the node stops if a leader lacks a committed entry, unless it is an unknown peer") {
