@@ -5,8 +5,7 @@
 
 # Adds the entry AREA.CASE for each case that `command` lists.  CASE is the name of the case with
 # hyphens for spaces and punctuation, so that `ctest -R` takes it without quoting.  No other
-# test runs beside the cases in `alone`.
-# Those that match `in_turn` are heavy, and run one at a time.
+# test runs beside the cases in `alone`.  Those that match `in_turn` run one at a time.
 function(kvs_add_cases area command environment properties alone in_turn)
   execute_process(COMMAND ${command} --list-test-cases OUTPUT_VARIABLE text RESULT_VARIABLE status)
   string(REGEX REPLACE "(\\[doctest\\] [^\n]*|=====+)\n" "" text "${text}")
@@ -35,7 +34,7 @@ function(kvs_add_cases area command environment properties alone in_turn)
     if(position GREATER -1)
       set_tests_properties(${area}.${case} PROPERTIES RUN_SERIAL TRUE)
     elseif(in_turn AND case MATCHES "${in_turn}")
-      set_tests_properties(${area}.${case} PROPERTIES RESOURCE_LOCK ${area} PROCESSORS 2 COST 100)
+      set_tests_properties(${area}.${case} PROPERTIES RESOURCE_LOCK ${area})
     endif()
   endforeach()
 endfunction()

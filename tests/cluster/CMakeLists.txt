@@ -46,8 +46,8 @@ add_dependencies(cluster_test kvs_count_allocations)
 target_compile_definitions(cluster_test PRIVATE
   KVS_COUNT_ALLOCATIONS_LIBRARY="$<TARGET_FILE:kvs_count_allocations>")
 
-set(properties LABELS cluster TIMEOUT 600 COST 85 SKIP_RETURN_CODE 77)
-# The filled disks take several GiB of memory, and keep the cores busy.
+set(properties LABELS cluster TIMEOUT 600 PROCESSORS 2 COST 100 SKIP_RETURN_CODE 77)
+# The filled disks take several GiB of memory.
 kvs_discover_tests(cluster PROGRAM cluster_test ALONE cost-per-request IN_TURN ^filled-disks
   PROPERTIES ${properties})
 
