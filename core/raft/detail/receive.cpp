@@ -107,7 +107,7 @@ void RaftNode::Impl::dispatch(Message& message) {
 
 bool RaftNode::Impl::follow(NodeId from) {
   // An empty node may have joined another cluster, whose leader happens to have the same term.
-  const bool is_empty = log_.last().index.value == 0 && !configuration().is_voter(from);
+  const bool is_empty = log_.last().index.value == 0 && configuration().members.empty();
   if (is_empty && term_leader_ != from) term_leader_ = kNoNode;
   if (term_leader_ && term_leader_ != from) {
     KVS_LOG(kError, "raft", "node {:016x}: two leaders in term {}: {:016x} and {:016x}",
