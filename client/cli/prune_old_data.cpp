@@ -10,6 +10,7 @@
 
 #include "base/mount_point.hpp"
 #include "common/durable_output.hpp"
+#include "data_dir/durable_file.hpp"
 #include "data_dir/layout.hpp"
 #include "display.hpp"
 #include "json_out.hpp"
@@ -47,8 +48,14 @@ bool is_complete_replica(const std::string& folder) {
          layout::lacks(folder, layout::kSuspect) && !is_damaged_replica(folder);
 }
 
-// Returns why `old` may have the only copy of some data, or "".  Keyspaces are matched by name,
-// because their ids are only in the catalog, which may be encrypted.
+// A keyspace that was recovered, or created again, may lack what its earlier replicas have.
+bool is_same_group(const layout::ReplicaFolder& a, const layout::ReplicaFolder& b) {
+  const Result<std::string> first = read_whole_file(layout::path(a.path, layout::kGroup));
+  const Result<std::string> second = read_whole_file(layout::path(b.path, layout::kGroup));
+  return first && second && *first == *second;
+}
+
+// Returns why `old` may have the only copy of some data, or "".
 std::string reason_to_keep(const fs::path& old, const fs::path& dir) {
   const IdentityFile node = identity_in(dir), former = identity_in(old);
   if (node.cluster == wire::ClusterId{} || !is_complete_replica(dir))
@@ -61,11 +68,10 @@ std::string reason_to_keep(const fs::path& old, const fs::path& dir) {
   if (is_damaged_replica(old) ||
       std::ranges::any_of(replicas, is_damaged_replica, &layout::ReplicaFolder::path))
     return "it was found damaged, or to differ from the other members";
-  std::map<std::string, uint64_t> newest;  // by keyspace
+  std::map<std::string, layout::ReplicaFolder> newest;  // by keyspace
   for (const layout::ReplicaFolder& replica : replica_folders(dir)) {
-    if (!is_complete_replica(replica.path)) continue;
-    uint64_t& id = newest[replica.keyspace];
-    id = std::max(id, replica.id);
+    if (is_complete_replica(replica.path) && newest[replica.keyspace].id < replica.id)
+      newest[replica.keyspace] = replica;
   }
   // --force deletes all of them, so the user must see all of them.
   std::set<std::string> gaps;
@@ -73,8 +79,10 @@ std::string reason_to_keep(const fs::path& old, const fs::path& dir) {
     const std::string& name = replica.keyspace;
     if (!newest.contains(name)) {
       gaps.insert(fmt::format("no complete replica of '{}'", name));
-    } else if (newest[name] < replica.id) {
+    } else if (newest[name].id < replica.id) {
       gaps.insert(fmt::format("an older replica of '{}'", name));
+    } else if (!is_same_group(newest[name], replica)) {
+      gaps.insert(fmt::format("a '{}' that may have been recovered or created again since", name));
     }
   }
   return gaps.empty() ? "" : fmt::format("the node has {}", fmt::join(gaps, " and "));

@@ -36,6 +36,7 @@ inline constexpr const char* kLog = "log";
 inline constexpr const char* kState = "state";
 inline constexpr const char* kEngineMark = "ENGINE";  // in kLog, kState and kJournal
 inline constexpr const char* kHoldings = "acknowledged.json";
+inline constexpr const char* kGroup = "GROUP";  // except for `default`
 inline constexpr const char* kCatchingUp = "CATCHING_UP";
 inline constexpr const char* kSuspect = "SUSPECT";
 inline constexpr const char* kRepair = "REPAIR";

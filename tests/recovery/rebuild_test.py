@@ -228,6 +228,8 @@ def test_old_files_are_pruned_only_after_a_complete_rebuild():
         assert "an older replica of 'events' and no complete replica of 'single'" in client(first, *prune, code=5)
         last.rmdir()
         newer.rmdir()
+        assert "the node has a 'pair' that may have been recovered" in client(first, *prune, code=5)
+        shutil.rmtree(next(mark.parent.glob("replicas/pair.*")))
         equal(client(first, *prune), f"OK deleted {mark.parent}\n")
         equal(list(node.data_dir.glob("old-data*")), [])
 

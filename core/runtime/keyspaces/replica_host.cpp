@@ -403,6 +403,9 @@ Status ReplicaHost::start(const CatalogPtr& catalog, raft::NodeId id) {
     must_repeat_ = true;
     return omit_if_damaged(keyspace, id, s);
   }
+  // A failure only makes `data-dir prune` refuse, and the next start tries again.
+  if (layout::lacks(replica->folder(), layout::kGroup))
+    (void)write_durable_file(replica->folder(), layout::kGroup, cluster_id_text(keyspace.cluster));
   KVS_LOG(kInfo, "keyspace", "keyspace={} started in {}", keyspace.name, replica->folder());
   registry_->add(std::move(replica));
   return Status();
