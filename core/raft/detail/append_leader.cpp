@@ -76,25 +76,35 @@ void RaftNode::Impl::send_entries(Progress& peer, std::vector<Entry> entries) {
   const Index end = previous + entries.size();
   KVS_ASSERT(entries.empty() || entries.front().id.index == peer.next);
   KVS_ASSERT(entries.empty() || entries.back().id.index == end);
+  Message append = make_append(peer, previous);
+  append.entries = std::move(entries);
+  peer.commit_sent = std::max(peer.commit_sent, std::min(commit_, end));
+  if (peer.state == State::kProbe) peer.pause();
+  if (!append.entries.empty()) {
+    uint64_t bytes = 0;
+    for (const Entry& entry : append.entries) bytes += entry_bytes(entry);
+    if (peer.inflight.empty()) peer.wait_ticks = 0;
+    peer.inflight.add(end, bytes);
+    if (peer.state == State::kReplicate) peer.next = end + 1;
+  }
+  send(std::move(append));
+}
+
+Message RaftNode::Impl::make_append(Progress& peer, Index previous) {
   Message append = make(MessageType::kAppend, peer.id);
   append.log = {*log_.term_at(previous), previous};
   append.token = log_.cached_crc(previous).value_or(0);
   append.commit = commit_;
   append.read_round = read_round_;
-  append.entries = std::move(entries);
   peer.round_sent = read_round_;
-  peer.commit_sent = std::max(peer.commit_sent, std::min(commit_, end));
-  if (peer.state == State::kProbe) {
-    const uint32_t timeout_ticks = std::max(peer.retransmit_ticks, options_.heartbeat_ticks);
-    peer.pause(append.entries.empty() ? 0 : timeout_ticks);
-  } else if (!append.entries.empty()) {
-    uint64_t bytes = 0;
-    for (const Entry& entry : append.entries) bytes += entry_bytes(entry);
-    if (peer.inflight.empty()) peer.wait_ticks = 0;
-    peer.inflight.add(end, bytes);
-    peer.next = end + 1;
-  }
-  send(std::move(append));
+  return append;
+}
+
+// Sends an empty append that follows those in flight.  The peer rejects it if any of them is lost.
+// Sending the entries again instead would fill a slow link with copies.
+void RaftNode::Impl::check_receipt(Progress& peer) {
+  if (peer.inflight.last() < log_.base().index) return peer.become_probe();
+  send(make_append(peer, peer.inflight.last()));
 }
 
 void RaftNode::Impl::request_load(Progress& peer) {
@@ -126,7 +136,7 @@ void RaftNode::Impl::take_loaded(Progress& peer, EntriesLoaded& event) {
               options_.id.value, event.first.value, peer.id.value, code_name(event.code));
     // Retry at the next heartbeat.
     if (peer.state == State::kReplicate) peer.become_probe();
-    peer.pause(0);
+    peer.pause();
     return;
   }
   if (peer.next == event.first && may_send_append(peer))
@@ -154,7 +164,6 @@ void RaftNode::Impl::handle_append_reply(const Message& message) {
   // Check this first: a reverted peer's reply must not confirm reads.
   const bool reverted = message.reject && notice_reverted(*peer, message);
   record_contact(*peer, message);
-  peer->on_reply();
   if (reverted) return;
   if (message.reject) return handle_append_rejected(*peer, message);
   if (message.match > log_.last().index) {
@@ -163,7 +172,7 @@ void RaftNode::Impl::handle_append_reply(const Message& message) {
     return;
   }
   if (peer->reverted) return;
-  peer->inflight.free_to(message.match);
+  if (peer->inflight.free_to(message.match)) peer->wait_ticks = 0;
   const bool is_current = message.match >= peer->match;
   if (message.match > peer->match) peer->match_round = read_round_;
   peer->match = std::max(peer->match, message.match);
@@ -198,7 +207,12 @@ void RaftNode::Impl::handle_append_rejected(Progress& peer, const Message& messa
   // Only a rejection of the current attempt matters.  Others are late or duplicated.
   if (message.rejected <= peer.match) return;
   if (peer.state == State::kSnapshot) return;
-  if (peer.state == State::kProbe && message.rejected != peer.next - 1) return;
+  if (peer.state == State::kProbe && message.rejected != peer.next - 1) {
+    const bool is_lost = peer.wait_ticks >= options_.heartbeat_ticks && !peer.inflight.empty() &&
+                         message.rejected == peer.inflight.last();  // see check_receipt()
+    if (is_lost) peer.resume();
+    return replicate(peer);
+  }
   if (message.rejected >= peer.next) return;
   // Skips, in one step, every entry of ours that the peer cannot have: those of terms newer than
   // the hint's (thesis §3.5's optimisation, from this side).
@@ -250,7 +264,7 @@ void RaftNode::Impl::handle(PeerUnreachable& event) {
   if (peer != nullptr && !peer->is_spare) ask_spare_peers();
   if (peer == nullptr || peer->state != State::kReplicate) return;
   peer->become_probe();
-  peer->pause(0);
+  peer->pause();
 }
 
 void RaftNode::Impl::handle(PeerConnected& event) {
@@ -258,7 +272,7 @@ void RaftNode::Impl::handle(PeerConnected& event) {
   if (peer == nullptr || peer->state == State::kSnapshot) return;
   // Messages in flight on the previous connection may be lost.
   if (peer->state == State::kReplicate) peer->become_probe();
-  peer->paused = false;
+  peer->resume();
   replicate(*peer);
 }
 

@@ -27,7 +27,7 @@ namespace kvstore::raft {
 inline constexpr uint64_t kTermJumpMax = uint64_t{1} << 32;
 // Maximum number of reads waiting on a leader or follower.  Further reads fail with BUSY.
 inline constexpr size_t kPendingReadsMax = 1 << 16;
-// A peer that does not acknowledge in-flight appends for this many heartbeats is probed again.
+// The leader checks that in-flight appends have arrived after this many heartbeats without a reply.
 inline constexpr uint32_t kWatchdogHeartbeats = 4;
 // A learner is promoted only if it responded within this many heartbeats.
 inline constexpr uint32_t kPromotionHeartbeats = 2;
@@ -113,6 +113,8 @@ struct RaftNode::Impl {
   bool send_append(Progress& peer);
   bool may_send_append(const Progress& peer) const;
   void send_entries(Progress& peer, std::vector<Entry> entries);
+  Message make_append(Progress& peer, Index previous);
+  void check_receipt(Progress& peer);
   void request_load(Progress& peer);
   void handle(EntriesLoaded& event);
   void take_loaded(Progress& peer, EntriesLoaded& event);

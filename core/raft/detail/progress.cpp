@@ -1,7 +1,5 @@
 #include "raft/detail/progress.hpp"
 
-#include <algorithm>
-
 #include "base/assert.hpp"
 
 namespace kvstore::raft {
@@ -30,10 +28,9 @@ void Inflight::clear() {
 void Progress::become_probe() {
   state = State::kProbe;
   next = match + 1;
-  paused = false;
   wait_ticks = 0;
   load_pending = false;
-  inflight.clear();
+  resume();
 }
 
 void Progress::become_replicate() {
@@ -46,21 +43,14 @@ void Progress::become_snapshot() {
   state = State::kSnapshot;
 }
 
-void Progress::pause(uint32_t ticks) {
+void Progress::pause() {
   paused = true;
-  pause_ticks = ticks;
   wait_ticks = 0;
 }
 
-// The timeout grows immediately but shrinks slowly, because small and large appends alternate.
-void Progress::on_reply() {
-  if (!paused && inflight.empty()) return;  // reply to an append already considered lost
-  retransmit_ticks = std::max(2 * wait_ticks, retransmit_ticks - retransmit_ticks / 8);
-  wait_ticks = 0;
-}
-
-void Progress::on_reply_timeout(uint32_t ticks) {
-  retransmit_ticks = std::max(retransmit_ticks, std::min(2 * ticks, kRetransmitTicksMax));
+void Progress::resume() {
+  paused = false;
+  inflight.clear();
 }
 
 }  // namespace kvstore::raft

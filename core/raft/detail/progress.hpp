@@ -19,6 +19,7 @@ class Inflight {
   void clear();
 
   bool empty() const { return appends_.empty(); }
+  Index last() const { return appends_.back().last; }  // requires !empty()
   size_t count() const { return appends_.size(); }
   uint64_t bytes() const { return bytes_; }
 
@@ -30,9 +31,6 @@ class Inflight {
   std::deque<Append> appends_;
   uint64_t bytes_ = 0;
 };
-
-// Limit for the exponential backoff of the retransmission timeout.
-inline constexpr uint32_t kRetransmitTicksMax = 4096;
 
 // States:
 // - Probe: the match point is unknown, so one append is sent at a time.
@@ -49,15 +47,11 @@ struct Progress {
   Index held;                // committed and acknowledged in earlier terms, see Holding
   Index next;                // the first entry that the next append carries; above match
 
-  bool paused = false;        // probe: wait for a reply, or for pause_ticks
-  uint32_t pause_ticks = 0;   // rounded up to one heartbeat interval
+  bool paused = false;        // probe: wait for a reply, or for a heartbeat interval
   uint32_t silent_ticks = 0;  // since the peer's last reply
   bool space_low = false, is_bystander = false;
   bool reverted = false;
-  uint32_t wait_ticks = 0;  // since the last append or reply, while a reply is due
-  // Retransmission timeout.  It tracks the peer's actual response time, so that an append delayed
-  // by a slow link or disk is not duplicated.  Duplicates would delay all later appends.
-  uint32_t retransmit_ticks = 0;
+  uint32_t wait_ticks = 0;  // since the last append or acknowledgement, while a reply is due
   Inflight inflight;
 
   Index commit_sent;        // the commit index last sent to the peer
@@ -94,12 +88,9 @@ struct Progress {
   void become_probe();
   void become_replicate();
   void become_snapshot();
-  // Pauses probing until a reply arrives or `ticks` have elapsed.
-  void pause(uint32_t ticks);
-  // Records a reply to an append.
-  void on_reply();
-  // Records that no reply arrived within `ticks`.
-  void on_reply_timeout(uint32_t ticks);
+  void pause();
+  // Lets the next probe repeat the last one.
+  void resume();
 };
 
 }  // namespace kvstore::raft

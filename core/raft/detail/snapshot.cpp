@@ -10,7 +10,7 @@ using State = Progress::State;
 void RaftNode::Impl::request_snapshot(Progress& peer) {
   // Skip a peer that is unresponsive, was removed (the snapshot would include later entries) or is
   // backing off after a failure.  The next heartbeat or its reply retries.
-  peer.pause(0);
+  peer.pause();
   if (!is_active(peer) || peer.removed_at || peer.snapshot_backoff_ticks > 0) return;
   peer.become_snapshot();
   auto& outstanding = snapshots_outstanding_;

@@ -62,18 +62,12 @@ void RaftNode::Impl::tick_peer(Progress& peer) {
   if (peer.removed_at && commit_ >= *peer.removed_at) ++peer.leaving_ticks;
   if (!peer.voter && ++peer.catch_up_ticks > options_.election_ticks) peer.caught_up = false;
   update_catch_up(peer);
-  ++peer.wait_ticks;
-  if (peer.paused && peer.wait_ticks >= std::max(peer.pause_ticks, options_.heartbeat_ticks)) {
-    peer.on_reply_timeout(peer.pause_ticks);
-    peer.paused = false;
-  }
-  // Watchdog: restart a stalled pipeline, whatever the cause.
-  const uint32_t timeout_ticks =
-      std::max(peer.retransmit_ticks, kWatchdogHeartbeats * options_.heartbeat_ticks);
-  if (peer.state == Progress::State::kReplicate && !peer.inflight.empty() &&
-      peer.wait_ticks >= timeout_ticks) {
-    peer.on_reply_timeout(timeout_ticks);
-    peer.become_probe();
+  const uint32_t timeout_ticks = (peer.paused ? 1 : kWatchdogHeartbeats) * options_.heartbeat_ticks;
+  if (++peer.wait_ticks % timeout_ticks == 0) {
+    if (peer.inflight.empty())
+      peer.resume();
+    else
+      check_receipt(peer);
   }
   replicate(peer);
 }

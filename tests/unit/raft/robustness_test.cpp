@@ -448,6 +448,31 @@ TEST_CASE("a slow link is not filled with copies of what is in flight") {
   CHECK(link.appends.size() <= 1);
 }
 
+TEST_CASE("a follower catches up at once after a long loss of only the appends") {
+  NodeFixture leader(voters({1, 2}));
+  NodeFixture follower(voters({1, 2}), {}, {}, test_options(2));
+  SlowLink link{leader, follower};
+  leader.elect();
+  link.take_from_leader();
+  const auto tick_for_one_entry = [&] {
+    for (size_t i = 0; i < 2 * SlowLink::kTicksPerEntry; ++i) link.tick();
+  };
+  SUBCASE("while probing") {}
+  SUBCASE("while replicating") {
+    tick_for_one_entry();
+    REQUIRE(leader.propose().code == Code::kOk);
+    link.take_from_leader();
+  }
+  for (size_t i = 0; i < 1'100; ++i) {
+    link.appends.clear();
+    link.ticks_busy = 0;
+    link.tick();
+  }
+  REQUIRE(follower.node().log().last() != leader.node().log().last());
+  tick_for_one_entry();
+  CHECK(follower.node().log().last() == leader.node().log().last());
+}
+
 TEST_CASE("write tracker: completions count only for entries still in the log") {
   WriteTracker tracker({5});
   tracker.add(Index{8}, 1);   // 6..8
