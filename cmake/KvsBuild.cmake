@@ -122,6 +122,15 @@ function(kvs_optimise_lightly target)
   target_compile_options(${target} PRIVATE $<$<NOT:$<CONFIG:Debug,None>>:-O1>)
 endfunction()
 
+# kvs_use_jemalloc(TARGET): except under a sanitizer, which has its own allocator.
+function(kvs_use_jemalloc target)
+  if(NOT KVS_SANITIZE)
+    find_package(PkgConfig REQUIRED)
+    pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
+    target_link_libraries(${target} PRIVATE PkgConfig::JEMALLOC)
+  endif()
+endfunction()
+
 # kvs_warnings(TARGET): the project's warnings.  Not for generated code.
 function(kvs_warnings target)
   target_compile_options(${target} PRIVATE

@@ -9,11 +9,7 @@ kvs_optimise_lightly(kvstore_daemon)
 function(kvs_add_daemon name library)
   add_executable(${name} main.cpp ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/allocator.cpp)
   target_link_libraries(${name} PRIVATE ${library})
-  if(NOT KVS_SANITIZE) # sanitizers provide their own allocator
-    find_package(PkgConfig REQUIRED)
-    pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
-    target_link_libraries(${name} PRIVATE PkgConfig::JEMALLOC)
-  endif()
+  kvs_use_jemalloc(${name})
   kvs_warnings(${name})
 endfunction()
 

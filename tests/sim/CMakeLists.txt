@@ -15,11 +15,7 @@ kvs_library(kvs_sim
           invariants/state_machine_safety.cpp invariants/watchers_miss_nothing.cpp
   LINK kvs_sim_support kvs_history)
 kvs_optimise_lightly(kvs_sim)
-if(NOT KVS_SANITIZE) # schedules allocate much, and jemalloc is faster than glibc
-  find_package(PkgConfig REQUIRED)
-  pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
-  target_link_libraries(kvs_sim INTERFACE PkgConfig::JEMALLOC)
-endif()
+kvs_use_jemalloc(kvs_sim) # schedules allocate much, and jemalloc is faster than glibc
 
 add_executable(sim_test main.cpp)
 target_link_libraries(sim_test PRIVATE kvs_sim)
