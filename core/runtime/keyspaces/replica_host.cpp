@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/log.hpp"
+#include "data_dir/durable_file.hpp"
 #include "data_dir/layout.hpp"
 #include "runtime/disk/holdings_file.hpp"
 #include "runtime/engine/snapshot_export.hpp"
