@@ -100,6 +100,9 @@ void Survey::add(raft::NodeId node, const std::string& response) {
     for (const nlohmann::json& voter : replica["voters"]) {
       if (voter.is_string()) replicas_[id].voters.insert(voter.get<std::string>());
     }
+    for (const nlohmann::json& other : replica["reverted"]) {
+      if (other.is_number_unsigned()) replicas_[id].reverted.insert({other.get<uint64_t>()});
+    }
   }
 }
 
@@ -174,6 +177,17 @@ const ReplicaInfo* Survey::leader_of(const Keyspace& keyspace) const {
 }
 
 std::string Survey::state_of(const ReplicaInfo& replica, const Membership& members) const {
+  return is_reverted(replica) ? "lost" : own_state_of(replica, members);
+}
+
+// The replica itself learns of its loss only from a leader, so the others are asked.
+bool Survey::is_reverted(const ReplicaInfo& replica) const {
+  return replicas_.contains(replica.id) && std::ranges::any_of(replicas_, [&](const auto& other) {
+           return other.second.reverted.contains(replica.id);
+         });
+}
+
+std::string Survey::own_state_of(const ReplicaInfo& replica, const Membership& members) const {
   if (members.find(replica.node) == nullptr) return "lost";
   if (!versions_.contains(replica.node)) return "unreachable";
   const auto found = replicas_.find(replica.id);
@@ -204,7 +218,7 @@ const ReplicaInfo* Survey::find_silent(const Keyspace& keyspace, const Membershi
     // A node runs only its oldest replica of a keyspace, so the others are empty.
     const bool is_known = std::ranges::any_of(keyspace.replicas, [&](const ReplicaInfo& r) {
       return r.node == replica.node && r.id <= replica.id && replicas_.contains(r.id) &&
-             state_of(r, members) != "lost";
+             own_state_of(r, members) != "lost";
     });
     if (!is_known && state_of(replica, members) != "lost") return &replica;
   }
@@ -212,10 +226,11 @@ const ReplicaInfo* Survey::find_silent(const Keyspace& keyspace, const Membershi
 }
 
 // A replica asks the voters of its own log, and those with a newer log refuse (Raft thesis, 3.6.1).
+// It neither counts the vote of one that it knows to have lost entries, nor votes for it.
 bool Survey::may_be_elected(const Keyspace& keyspace, const ReplicaInfo& candidate,
                             const Membership& members) const {
   const auto has_log = [&](const ReplicaInfo& replica) {
-    const std::string state = state_of(replica, members);
+    const std::string state = own_state_of(replica, members);
     return state == "voter" || (state == "joining" && is_survivor(replica));
   };
   if (!has_log(candidate)) return false;
@@ -225,7 +240,8 @@ bool Survey::may_be_elected(const Keyspace& keyspace, const ReplicaInfo& candida
   if (own.state != "voter" && !candidate.leaving) return false;
   const auto votes = std::ranges::count_if(keyspace.replicas, [&](const ReplicaInfo& other) {
     return own.voters.contains(other.node_name) && has_log(other) &&
-           progress_of(other.id)->last <= own.progress.last;
+           progress_of(other.id)->last <= own.progress.last && !own.reverted.contains(other.id) &&
+           !replicas_.at(other.id).reverted.contains(candidate.id);
   });
   return std::cmp_greater(2 * votes, own.voters.size());
 }

@@ -45,7 +45,8 @@ class Survey {
   // Returns true if so many replicas are lost that the others cannot elect a leader.  During a move
   // the voters are unknown, so this is false until all remaining replicas have responded.
   bool has_lost_quorum(const Keyspace& keyspace, const Membership& members) const;
-  // Returns the state that the replica would have if it were not leaving.
+  // Returns the state that the replica would have if it were not leaving.  One from an old copy of
+  // its disk is lost, because its group does not count it.
   std::string state_of(const ReplicaInfo& replica, const Membership& members) const;
   // Returns true if the replica has reported a log that a recovery could copy.
   bool is_survivor(const ReplicaInfo& replica) const;
@@ -86,8 +87,12 @@ class Survey {
     bool lacks_space = false;
     bool is_damaged = false, wants_repair = false;
     std::set<std::string> voters = {};  // the names of their nodes; old versions send none
+    std::set<raft::NodeId> reverted = {};
   };
 
+  bool is_reverted(const ReplicaInfo& replica) const;
+  // Like state_of(), but without what other replicas know about it.
+  std::string own_state_of(const ReplicaInfo& replica, const Membership& members) const;
   bool may_be_elected(const Keyspace& keyspace, const ReplicaInfo& candidate,
                       const Membership& members) const;
   // Returns true if the keyspace has a leader, which waits for this new replica in vain.

@@ -106,6 +106,8 @@ void LocalReplicas::describe(ControlPtr control, uint64_t token) const {
         {"is_unified", progress.is_unified},
         {"voters", view ? view->voters : std::vector<std::string>()},
         {"problem", problem}};
+    for (const raft::NodeId other : progress.reverted)
+      replicas[std::to_string(id.value)]["reverted"].push_back(other.value);
   }
   const std::string sought = Arguments(control->json).text("backup_of").value_or("");
   const std::string backup =

@@ -41,6 +41,7 @@ struct ReplicaProgress {
   uint64_t directory_version = 0;  // likewise
   bool is_unified = false;
   std::string alarms = {}, one_way_link = {};  // see Health
+  std::vector<raft::NodeId> reverted = {};     // the replicas that it knows to have lost entries
   bool operator==(const ReplicaProgress&) const = default;
 };
 

@@ -42,6 +42,7 @@ ordered_json Survey::describe_replica(const ReplicaInfo& replica, const ReplicaI
                          : "it was on the old disk of its node";
   const auto found = replicas_.find(replica.id);
   if (found == replicas_.end()) return out;
+  if (is_reverted(replica)) out["problem"] = "it was started from an old copy of its disk";
   if (!found->second.problem.empty()) out["problem"] = found->second.problem;
   if (out["state"] != "joining" || leader == nullptr) return out;
   const ReplicaProgress& progress = found->second.progress;

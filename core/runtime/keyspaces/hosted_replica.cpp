@@ -160,7 +160,8 @@ void HostedReplica::after_round(const Node& node) {
                                  directory_version,
                                  applied.rules->is_unified(),
                                  node.health().alarms(),
-                                 node.health().one_way_link()};
+                                 node.health().one_way_link(),
+                                 node.raft().reverted_members()};
   if (std::exchange(progress_, progress) != progress)
     shared_.report([id = id_, progress](LocalReplicas& to) { to.on_progress(id, progress); });
   if (!has_view) return;
