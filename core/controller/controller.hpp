@@ -85,6 +85,7 @@ class Controller final : public Supervisor {
   MissingLeader missing_cluster() const override;
   Advice advice() const override;
   bool awaits_repair(raft::NodeId member) const override { return rebuild_.awaits_repair(member); }
+  bool runs_empty(raft::NodeId member) const override { return rebuild_.runs_empty(member); }
   std::string delay_of(const MemberInfo& member) const override;
   void describe(nlohmann::ordered_json* status) const override;
 

@@ -85,6 +85,8 @@ class Supervisor {
   virtual Advice advice() const { return {}; }
   // Returns true if a stand-in has announced that this member is damaged.
   virtual bool awaits_repair(raft::NodeId /*member*/) const { return false; }
+  // Returns true if a node without data runs in place of this member, and needs a rebuild.
+  virtual bool runs_empty(raft::NodeId /*member*/) const { return false; }
   // Returns why a connected member does not take part yet, or "".
   virtual std::string delay_of(const MemberInfo& /*member*/) const { return {}; }
   // The address that cluster.status shows.

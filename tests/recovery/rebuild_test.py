@@ -194,8 +194,12 @@ def test_a_pending_replacement_is_not_a_lost_quorum():
         first, victim = cluster[0], cluster[2]
         create(first, "events")
         victim.kill()
-        wipe(victim, first)
         client(first, "member", "replace", victim.name, victim.name)
+        wipe(victim, first)
+        advice = "node3 runs with an empty data directory"
+        wait_for("the advice", lambda: advice in client(first, "keyspace", "get", "events"))
+        for command in ["member", "replace", "node3", "node3"], ["keyspace", "create", "new", "--nodes=node3"]:
+            assert advice in client(first, *command, code=5)
         client(first, "member", "rebuild", victim.name)
         await_agreement(victim, "events")
 

@@ -12,7 +12,8 @@ std::vector<Host> hosts_of(const Context& ctx) {
     const raft::Member* role = ctx.raft().configuration().find(member.id);
     hosts.push_back({.id = member.id,
                      .name = member.name,
-                     .is_learner = role != nullptr && !role->voter && !role->auto_promote});
+                     .is_learner = role != nullptr && !role->voter && !role->auto_promote,
+                     .runs_empty = ctx.supervisor().runs_empty(member.id)});
   }
   return hosts;
 }

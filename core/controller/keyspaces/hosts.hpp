@@ -16,6 +16,7 @@ struct Host {
   bool connected = true;
   bool is_learner = false;  // and is meant to stay one
   std::string zone = {};    // all nodes without one count as one zone
+  bool runs_empty = false;  // its id is about to be replaced, so it gets no replica at all
 };
 
 // Returns the members with their roles.  It does not know their connections and zones.

@@ -11,6 +11,7 @@
 
 #include "controller/keyspaces/hosts.hpp"
 #include "node/json_bytes.hpp"
+#include "node/members/obstacle.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -438,7 +439,9 @@ std::string Survey::outage_of(const Keyspace& keyspace, const Membership& member
     const std::string state = state_of(replica, members);
     const std::string& node = replica.node_name;
     const bool blocks = blocks_move(keyspace, replica, members);
-    if (blocks && members.find_name(node) == nullptr) {
+    if (empty_nodes_.contains(replica.node) && !(serves && replica.leaving)) {
+      causes.push_back(empty_node_advice(node));
+    } else if (blocks && members.find_name(node) == nullptr) {
       causes.push_back(fmt::format("its move waits for {}, which was removed: {}", node,
                                    withdrawal_advice(keyspace, node, voters)));
     } else if (blocks && state != "lost") {
@@ -485,6 +488,7 @@ void take_survey(const Context& ctx, const LocalReplicas& local, Forwarder* forw
       backup_of.empty() ? "" : text_of(nlohmann::json{{"backup_of", backup_of}});
   const auto inquiry = std::make_shared<Inquiry>(Inquiry{std::move(done), members.size()});
   for (const MemberInfo& member : members) {
+    if (ctx.supervisor().runs_empty(member.id)) inquiry->survey.add_empty(member.id);
     auto on_response = [inquiry, node = member.id](ControlOutcome&& outcome) {
       inquiry->survey.add(node, outcome.json);
       if (--inquiry->outstanding == 0) inquiry->done(inquiry->survey);

@@ -24,6 +24,8 @@ class Survey {
  public:
   // Ignores a malformed response.
   void add(raft::NodeId node, const std::string& response);
+  // See Supervisor::runs_empty().
+  void add_empty(raft::NodeId node) { empty_nodes_.insert(node); }
 
   // Returns true if all of them have a catalog of at least this version.
   bool all_know(uint64_t version) const;
@@ -117,6 +119,7 @@ class Survey {
   std::map<raft::NodeId, uint64_t> versions_;    // by node
   std::map<raft::NodeId, uint64_t> room_bytes_;  // by node
   std::map<raft::NodeId, Replica> replicas_;
+  std::set<raft::NodeId> empty_nodes_;
   uint64_t oldest_rules_revision_ = UINT64_MAX;
   std::map<raft::NodeId, std::string> backup_nodes_;  // with its settings; old versions send none
 };

@@ -8,6 +8,7 @@
 
 #include "base/assert.hpp"
 #include "node/arguments.hpp"
+#include "node/members/obstacle.hpp"
 #include "raft/detail/random.hpp"
 
 namespace kvstore::node {
@@ -258,8 +259,7 @@ Status Placement::move_all(const std::string& from, const std::string& to, bool 
     if (!quorum.ok()) problem_ += (problem_.empty() ? "" : "; ") + quorum.message();
     const ReplicaInfo* old = keyspace.staying_on(from);
     if (old == nullptr) continue;
-    const bool is_lost = found_.lost_replicas.contains(old->id) ||
-                         std::ranges::count(hosts_, old->node, &Host::id) == 0;
+    const bool is_lost = found_.lost_replicas.contains(old->id) || host_of(old->node) == nullptr;
     if (!quorum.ok() && is_lost) continue;
     if (const Status s = move_to(&keyspace, *old, to); !s.ok()) return quorum.ok() ? s : quorum;
   }
@@ -271,9 +271,7 @@ Status Placement::move_all(const std::string& from, const std::string& to, bool 
 }
 
 Status Placement::drain(const std::string& name) {
-  std::erase_if(catalog_.drained, [this](raft::NodeId node) {
-    return std::ranges::count(hosts_, node, &Host::id) == 0;
-  });
+  std::erase_if(catalog_.drained, [this](raft::NodeId node) { return host_of(node) == nullptr; });
   if (const Result<const Host*> host = named_host(name)) catalog_.drained.insert((*host)->id);
   return move_all(name, "");
 }
@@ -475,6 +473,7 @@ const Host* Placement::best_host(const Keyspace& keyspace, raft::NodeId without)
 }
 
 Status Placement::add_replica(Keyspace* keyspace, const Host& host, size_t position) {
+  if (host.runs_empty) return {Code::kConflict, empty_node_advice(host.name)};
   if (catalog_.replicas_on(host.id) >= Catalog::kNodeReplicasMax) {
     return {Code::kConflict, fmt::format("'{}' already hosts the limit of {} keyspaces", host.name,
                                          Catalog::kNodeReplicasMax + 1)};

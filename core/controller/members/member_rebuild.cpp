@@ -114,6 +114,14 @@ bool MemberRebuild::responds(raft::NodeId node) const {
   return node == ctx_.identity().id || peers_.is_connected(node);
 }
 
+bool MemberRebuild::is_replaceable(raft::NodeId member) const {
+  const auto found = namesakes_.find(member);
+  const PeerInfo* peer = peers_.find(member);
+  return found != namesakes_.end() && !responds(member) &&
+         ctx_.now_ms() <= found->second.heard_ms + kNamesakeAgeMsMax &&
+         (peer == nullptr || peer->heard_ms <= found->second.heard_ms);
+}
+
 // Returns the feature level to which the cluster rises as soon as this member is removed.
 uint32_t MemberRebuild::level_without(const std::string& name) const {
   uint32_t level = UINT32_MAX;
@@ -135,11 +143,7 @@ Result<MemberRebuild::Plan> MemberRebuild::plan(const std::string& name,
     return Status(Code::kConflict, fmt::format("'{}' runs without its files: stop it first", name));
   if (responds(member->id) && !obstacle_of(ctx_, peers_, name).lasting) return plan;
 
-  const auto namesake = namesakes_.find(member->id);
-  const PeerInfo* peer = peers_.find(member->id);
-  if (responds(member->id) || namesake == namesakes_.end() ||
-      ctx_.now_ms() > namesake->second.heard_ms + kNamesakeAgeMsMax ||
-      (peer != nullptr && peer->heard_ms > namesake->second.heard_ms)) {
+  if (!is_replaceable(member->id)) {
     return Status(Code::kConflict,
                   fmt::format("no empty node called '{}' has contacted the leader. If it is only "
                               "stopped, start it. If its data is lost, start it with an empty "
@@ -147,17 +151,18 @@ Result<MemberRebuild::Plan> MemberRebuild::plan(const std::string& name,
                               name),
                   Reason::kNoContact);
   }
-  if (const uint32_t level = level_without(name); namesake->second.level_max < level) {
+  const Namesake& namesake = namesakes_.at(member->id);
+  if (const uint32_t level = level_without(name); namesake.level_max < level) {
     return Status(
         Code::kConflict,
         fmt::format(
             "the empty node '{}' supports at most feature level {}, but the others would have {} "
             "before it joins: upgrade it first",
-            name, namesake->second.level_max, level));
+            name, namesake.level_max, level));
   }
-  plan.admission.address = namesake->second.address;
+  plan.admission.address = namesake.address;
   plan.old = member->id;
-  if (namesake->second.is_repair) return plan;
+  if (namesake.is_repair) return plan;
   for (const Keyspace& keyspace : catalog_->keyspaces) {
     const Keyspace* old = catalog_->predecessor(keyspace.name);
     const bool is_survivor = old != nullptr && old->staying_on(name) != nullptr;

@@ -33,6 +33,9 @@ class MemberRebuild {
   // Does the same for a damaged member that asks for it, and then returns its replicas to it.
   void tick(uint64_t now_ms);
   bool awaits_repair(raft::NodeId member) const;
+  bool runs_empty(raft::NodeId member) const {
+    return is_replaceable(member) && !awaits_repair(member);
+  }
 
  private:
   struct Namesake {
@@ -58,6 +61,8 @@ class MemberRebuild {
   Result<Plan> plan(const std::string& name, const Survey& survey) const;
   uint32_t level_without(const std::string& name) const;
   bool responds(raft::NodeId node) const;
+  // Returns true if an empty node of its name was heard recently, and later than the member.
+  bool is_replaceable(raft::NodeId member) const;
   static std::string describe(const Plan& plan);
 
   const Context& ctx_;

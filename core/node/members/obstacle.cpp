@@ -14,6 +14,13 @@ std::string no_answer(const std::string& name, const std::string& address) {
       address, name);
 }
 
+std::string empty_node_advice(const std::string& name) {
+  return fmt::format(
+      "{0} runs with an empty data directory: mount its disk, or if that is lost, run "
+      "'kvstore-client member rebuild {0}'",
+      name);
+}
+
 Obstacle obstacle_of(const Context& ctx, const PeerDirectory& peers, const std::string& name) {
   const MemberInfo* member = ctx.membership().find_name(name);
   const Admission* admission = ctx.membership().find_admission(name);
@@ -35,6 +42,7 @@ Obstacle obstacle_of(const Context& ctx, const PeerDirectory& peers, const std::
   if (dialed != nullptr && dialed->found) return {};  // it will join shortly
   if (dialed == nullptr || dialed->refused.ok()) {
     if (member == nullptr) return {no_answer(name, address), false};
+    if (ctx.supervisor().runs_empty(id)) return {empty_node_advice(name), false};
     return {fmt::format("no kvstore node responds at {}: start '{}' there, or check the network",
                         address, name),
             false};

@@ -20,5 +20,7 @@ Obstacle obstacle_of(const Context& ctx, const PeerDirectory& peers, const std::
 
 // The reason for an address at which no node has ever responded.
 std::string no_answer(const std::string& name, const std::string& address);
+// The reason for a member for which Supervisor::runs_empty() is true.
+std::string empty_node_advice(const std::string& name);
 
 }  // namespace kvstore::node

@@ -201,7 +201,7 @@ std::string Health::missing_quorum() const {
            (!asks || now_ms - peer->heard_ms < kSilentRetries * ctx_.options().read_retry_ms);
   };
   size_t reached = 0;
-  std::set<std::string> silent, outdated, damaged;
+  std::set<std::string> silent, outdated, damaged, empty;
   for (const raft::Member& member : configuration.members) {
     if (!member.voter) continue;
     const MemberInfo* info = ctx_.membership().find(member.id);
@@ -211,6 +211,8 @@ std::string Health::missing_quorum() const {
       outdated.insert(name);
     } else if (member.id == ctx_.identity().id || takes_part(peer)) {
       ++reached;
+    } else if (ctx_.supervisor().runs_empty(member.id)) {
+      empty.insert(name);
     } else {
       (ctx_.supervisor().awaits_repair(member.id) ? damaged : silent).insert(name);
     }
@@ -223,6 +225,8 @@ std::string Health::missing_quorum() const {
                         fmt::join(outdated, ", "));
   if (!damaged.empty())
     text += fmt::format("; damaged, and waiting for a majority: {}", fmt::join(damaged, ", "));
+  if (!empty.empty())
+    text += fmt::format("; running with an empty data directory: {}", fmt::join(empty, ", "));
   if (silent.empty()) return text + ". Follow " + ctx_.supervisor().advice().lost_quorum;
   text += fmt::format("; no response from {}. Restart them", fmt::join(silent, ", "));
   return text + ". If their disks are lost, follow " + ctx_.supervisor().advice().lost_quorum;
