@@ -115,6 +115,21 @@ TEST_CASE_FIXTURE(Fixture, "a rebuilt learner is not the former voter on its nod
   CHECK(placement.resize("a", 1).reason() == Reason::kQuorumLoss);
 }
 
+TEST_CASE_FIXTURE(Fixture, "a recovery is not called a restore") {
+  add_hosts(1);
+  REQUIRE(create("a").ok());
+  const ReplicaInfo survivor = catalog.keyspaces.front().replicas.front();
+  REQUIRE(edit().recover("a", {}, {survivor}, survivor.node_name).ok());
+  MemberInfo node = survivor.member();
+  node.id = survivor.node;
+  Membership members;
+  REQUIRE(members.add_at_stale_address(node).ok());
+  Survey survey;
+  survey.add(node.id, R"({"version":1,"replicas":{}})");
+  CHECK(survey.problem_of(catalog.keyspaces.front(), catalog, members, 1) ==
+        "'a' is being recovered");
+}
+
 TEST_CASE_FIXTURE(Fixture, "a rebalance fills new nodes with the fewest moves") {
   add_hosts(3);
   for (int i = 0; i < 12; ++i) REQUIRE(create("s" + std::to_string(i)).ok());

@@ -391,9 +391,7 @@ std::string Survey::damage_of(const Keyspace& keyspace, const ReplicaInfo& repli
 
 std::string Survey::problem_of(const Keyspace& keyspace, const Catalog& catalog,
                                const Membership& members, size_t eligible_hosts) const {
-  std::string problem = has_lost_quorum(keyspace, members)
-                            ? quorum_loss(keyspace, catalog).message()
-                            : outage_of(keyspace, members);
+  std::string problem = outage_of(keyspace, catalog, members);
   const auto add = [&](const std::string& cause) {
     if (problem.find(cause) != std::string::npos) return;
     problem += (problem.empty() ? fmt::format("'{}' is degraded; ", keyspace.name) : "; ") + cause;
@@ -425,8 +423,13 @@ Status Survey::quorum_loss(const Keyspace& keyspace, const Catalog& catalog) con
       Reason::kQuorumLoss};
 }
 
-std::string Survey::outage_of(const Keyspace& keyspace, const Membership& members) const {
-  if (is_restoring(keyspace)) return fmt::format("'{}' is being restored", keyspace.name);
+std::string Survey::outage_of(const Keyspace& keyspace, const Catalog& catalog,
+                              const Membership& members) const {
+  if (has_lost_quorum(keyspace, members)) return quorum_loss(keyspace, catalog).message();
+  if (is_restoring(keyspace)) {
+    return fmt::format("'{}' is being {}", keyspace.name,
+                       catalog.predecessor(keyspace.name) != nullptr ? "recovered" : "restored");
+  }
   const bool serves = has_leader(keyspace);
   std::set<std::string> voters;  // that respond
   for (const ReplicaInfo& replica : keyspace.replicas) {

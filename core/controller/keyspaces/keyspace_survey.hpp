@@ -68,6 +68,9 @@ class Survey {
   bool is_repair_due(const Keyspace& keyspace, const ReplicaInfo& replica,
                      const Membership& members) const;
   Placement::Findings findings(const Catalog& catalog, const Membership& members) const;
+  // Returns the cause and the remedy, or "" if the keyspace needs no attention.
+  std::string problem_of(const Keyspace& keyspace, const Catalog& catalog,
+                         const Membership& members, size_t eligible_hosts) const;
   // These return a keyspace, and the response of keyspace.list, as VERBS.md describes them.
   nlohmann::ordered_json describe(const Keyspace& keyspace, const Catalog& catalog,
                                   const Context& ctx) const;
@@ -109,10 +112,8 @@ class Survey {
   // Returns the error for a keyspace that has lost its quorum, with the remedy.
   Status quorum_loss(const Keyspace& keyspace, const Catalog& catalog) const;
   // Returns why too few replicas of any other keyspace work, or "".
-  std::string outage_of(const Keyspace& keyspace, const Membership& members) const;
-  // Returns the cause and the remedy, or "" if the keyspace needs no attention.
-  std::string problem_of(const Keyspace& keyspace, const Catalog& catalog,
-                         const Membership& members, size_t eligible_hosts) const;
+  std::string outage_of(const Keyspace& keyspace, const Catalog& catalog,
+                        const Membership& members) const;
   nlohmann::ordered_json describe_replica(const ReplicaInfo& replica, const ReplicaInfo* leader,
                                           const Membership& members) const;
 
