@@ -36,7 +36,8 @@ def test_a_keyspace_without_replicas_is_named():
             assert "'events' has lost" in json.loads(status)["keyspace_problems"][0]
         wait_for("the metric", lambda: is_flagged(cluster, "events") and not is_flagged(cluster, "jobs"))
         assert first.is_ready()
-        assert not request(first, "GET", "/keyspaces/events/kv/k")[2]["error"].get("hosts")
+        error = request(first, "GET", "/keyspaces/events/kv/k")[2]["error"]
+        assert not error.get("hosts") and host.name not in error["message"], error
 
         client(first, "keyspace", "delete", "events", "--force")
         await_problem(first, r"\A\Z")

@@ -34,17 +34,19 @@ class ReplicaStream final : public plugin::RxStream {
   const std::function<Status()> may_write_;
 };
 
-Status not_hosted(const Keyspace& keyspace, const std::string& self) {
+Status not_hosted(const Keyspace& keyspace, const std::string& self, const Membership& members) {
   std::vector<std::string> others;
   for (const ReplicaInfo& replica : keyspace.replicas) {
-    if (replica.node_name != self) others.push_back(replica.node_name);
+    if (replica.node_name != self && !members.is_removed(replica.node))
+      others.push_back(replica.node_name);
   }
   const bool is_listed = keyspace.staying_on(self) != nullptr;
-  return {Code::kUnreachable,
-          fmt::format("this node {} the keyspace '{}': {}{}",
-                      is_listed ? "has no working replica of" : "does not host", keyspace.name,
-                      others.empty() ? "try again" : fmt::format("use {}", fmt::join(others, ", ")),
-                      is_listed ? ", or see 'kvstore-client cluster-status'" : "")};
+  return {
+      Code::kUnreachable,
+      fmt::format("this node {} the keyspace '{}': {}{}",
+                  is_listed ? "has no working replica of" : "does not host", keyspace.name,
+                  others.empty() ? "try again" : fmt::format("use {}", fmt::join(others, ", ")),
+                  is_listed || others.empty() ? ", or see 'kvstore-client cluster-status'" : "")};
 }
 
 }  // namespace
@@ -173,7 +175,7 @@ Result<ReplicaRegistry::ReplicaPtr> ReplicaRegistry::serving(Bytes name, uint64_
                   Reason::kKeyspaceNotFound);
   }
   if (ReplicaPtr replica = find_serving(*keyspace)) return replica;
-  return not_hosted(*keyspace, options_.name);
+  return not_hosted(*keyspace, options_.name, default_->engine()->view()->membership);
 }
 
 uint64_t ReplicaRegistry::group_of(Bytes name) const {
