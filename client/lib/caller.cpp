@@ -174,8 +174,7 @@ Result<Response> Caller::run_attempts(const Call& call, Progress& progress) {
   }
   was_repeated_ = progress.unknown.has_value();
   const bool repeated = progress.unknown || progress.incomplete;
-  if (!result && progress.incomplete && !call.settles_after_round &&
-      !is_certain(call, result.error())) {
+  if (!result && progress.incomplete && !call.fullness && !is_certain(call, result.error())) {
     result = std::move(*progress.incomplete);
   }
   if (result) result->is_retry = repeated;
@@ -211,7 +210,7 @@ Result<Response> Caller::run_rounds(const Call& call, Progress& progress) {
       if (step == Step::kFinished) return std::move(*progress.result);
       if (step == Step::kNextServer) choose_next_server(progress);
     }
-    if (progress.incomplete && call.settles_after_round) return *progress.incomplete;
+    if (progress.incomplete && call.fullness) return *progress.incomplete;
     // A client that has a cluster waits for an unreachable server, which may have the keyspace.
     if (progress.lacks_keyspace(waits_for_server_ || !shared_.cluster->id().empty()))
       return progress.absences.back();

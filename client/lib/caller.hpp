@@ -29,8 +29,9 @@ struct Call {
   // For a write with an id: returns true if a successful response is partial and should be retried.
   // If the retries fail, the partial response is returned.
   std::function<bool(const HttpResponse&)> is_incomplete;
-  bool settles_after_round = false;  // for a partial response, once each server was tried
-  int accepted_status = 0;           // a non-2xx status to treat as success (503 for health)
+  // If set, the partial response with the highest result is returned once each server was tried.
+  std::function<size_t(const HttpResponse&)> fullness;
+  int accepted_status = 0;  // a non-2xx status to treat as success (503 for health)
 
   bool has_request_id() const { return !request_id.id.empty(); }
   bool reads_data() const {

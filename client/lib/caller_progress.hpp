@@ -25,7 +25,7 @@ struct Caller::Progress {
   std::vector<std::pair<std::string, std::string>>
       notes;                           // the failure of each server in this round
   std::optional<Error> unknown;        // set if a write was sent and its outcome is unknown
-  std::optional<Response> incomplete;  // the last partially successful response
+  std::optional<Response> incomplete;  // the fullest or else the last partial response
   std::optional<Result<Response>> result;
 
   bool is_persistent = false;  // waits out refusals

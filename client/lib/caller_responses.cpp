@@ -69,7 +69,9 @@ Caller::Step Caller::handle_response(const Call& call, Exchange& exchange, Progr
     return Step::kFinished;
   }
   progress.note(response.info.server, "some operations did not complete");
-  progress.incomplete = std::move(response);
+  if (!progress.incomplete || !call.fullness ||
+      call.fullness(response.http) >= call.fullness(progress.incomplete->http))
+    progress.incomplete = std::move(response);
   return Step::kNextServer;
 }
 

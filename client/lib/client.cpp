@@ -363,7 +363,9 @@ Result<ClusterStatus> Client::status(bool with_health) {
     const auto found = parse_status(http.body);
     return found && (found->members.empty() || (found->role == "host" && found->source == "local"));
   };
-  call.settles_after_round = true;
+  call.fullness = [](const HttpResponse& http) {
+    return parse_status(http.body).value_or(ClusterStatus()).members.size();
+  };
   return parse_response(impl_->run(call), parse_status, "cluster status");
 }
 

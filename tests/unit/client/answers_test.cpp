@@ -143,6 +143,22 @@ TEST_CASE("cluster status") {
   CHECK_FALSE(status->members[1].healthy);
 }
 
+TEST_CASE("of several incomplete statuses, the fullest is returned") {
+  const Fixture host(json_reply(200, R"({"node":{"node_id":"host","role":"host"},
+    "members":[{"node_id":"n1"},{"node_id":"host"}],"source":"local"})"));
+  const Fixture wiped(json_reply(200, R"({"node":{"node_id":"n1"},"members":[]})"));
+  ClientOptions options;
+  options.servers = {host.server.url(), wiped.server.url()};
+  for (int order = 0; order < 2; ++order) {
+    auto client = Client::create(options);
+    REQUIRE(client);
+    const auto status = client->status();
+    REQUIRE(status);
+    CHECK(status->node_id == "host");
+    std::swap(options.servers[0], options.servers[1]);
+  }
+}
+
 TEST_CASE("an unhealthy response is not an error and is not retried") {
   Fixture f(json_reply(503, R"({"status":"unavailable","node_id":"n1","role":"candidate",
     "checks":{"leader":{"ok":false,"message":"none known"},"disk":{"ok":true,"message":""}}})"));
