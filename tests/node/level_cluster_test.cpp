@@ -272,6 +272,34 @@ void make_leader(SimCluster& cluster, size_t i) {
   REQUIRE(cluster.leader() == i);
 }
 
+TEST_CASE("a rebuild refuses a node that is too old for the level of the other members") {
+  SimCluster cluster(12);
+  form_old(cluster, 3);
+  for (size_t i : {0, 1}) restart_as(cluster, i, wire::kVersionMax, false);
+  make_leader(cluster, 0);
+  const auto rebuild_as = [&](uint32_t level_max) {
+    cluster.crash(2);
+    cluster[2].wipe();
+    cluster[2].config.cluster.peers = {cluster[0].address()};
+    cluster[2].config.options.feature_level_max = level_max;
+    cluster[2].start();
+    cluster.run_for(5 * kSecond);
+    // The simulated network announces only the empty nodes of a repair.
+    cluster[0].enter_later(0, [&](node::Node&) {
+      const node::NodeView& view = cluster[2].view();
+      cluster[0].controller().on_empty_node(node::make_handshake(view.identity, view.membership));
+    });
+    cluster.run_for(kSecond);
+    return call_verb(cluster, 0, "cluster.rebuild", R"({"node_id":"n3"})");
+  };
+  const ControlCallPtr refused = rebuild_as(wire::kVersionMin);
+  CHECK(refused->outcome->code == Code::kConflict);
+  CHECK(refused->outcome->message.find("upgrade it first") != std::string::npos);
+  CHECK(cluster[0].node().applied().feature_level == wire::kVersionMin);
+  CHECK(rebuild_as(wire::kVersionMax)->outcome->code == Code::kOk);
+  CHECK(cluster.run_until([&] { return cluster.is_voter(2); }));
+}
+
 TEST_CASE("one member holds the level whichever member leads, so that all can go back") {
   SimCluster cluster(9);
   form_held(cluster);

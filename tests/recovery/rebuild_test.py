@@ -23,6 +23,10 @@ def test_a_voter_is_rebuilt():
         create(first, "pair", nodes=[first.name, victim.name])
         for name in "default", "events", "pair":
             client(first, "--keyspace", name, "put", "k", name)
+        # A move has no dry run, so it must not start.
+        assert "--dry-run" in client(first, "keyspace", "move", "pair", victim.name, "--dry-run", code=2)
+        equal(refusal(first, "POST", "/cluster/drain", {"node_id": victim.name, "dry_run": True}), (400, "invalid"))
+        equal(refusal(first, "POST", "/cluster/rebalance", {"dry_run": True}), (400, "invalid"))
         assert "keep the voter" in client(first, "member", "rebuild", victim.name)
         victim.kill()
         wait_for("the outage", lambda: "node3 (unreachable)" in client(first, "keyspace", "get", "events"))
