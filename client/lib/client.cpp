@@ -398,22 +398,16 @@ Result<AddResult> Client::promote_member(const std::string& name) {
 Result<ResponseInfo> Client::remove_member(const std::string& name, bool force) {
   if (name.empty()) return invalid_argument("the member's name is empty");
   const std::string target = kApi + "/cluster/nodes/" + percent_encode(name);
-  auto response = impl_->run(write_call("DELETE", target + (force ? "?force=true" : "")));
-  if (!response) return response.error();
-  return response->info;
+  return info_of(impl_->run(write_call("DELETE", target + (force ? "?force=true" : ""))));
 }
 
 Result<ResponseInfo> Client::transfer_leader(const std::string& name) {
-  auto response =
-      impl_->run_json(write_call("POST", kApi + "/cluster/leader"), {{"node_id", name}});
-  if (!response) return response.error();
-  return response->info;
+  return info_of(
+      impl_->run_json(write_call("POST", kApi + "/cluster/leader"), {{"node_id", name}}));
 }
 
 Result<std::string> Client::raise_feature_level() {
-  auto response = impl_->run(write_call("POST", kApi + "/admin/raise-level"));
-  if (!response) return response.error();
-  return std::move(response->http.body);
+  return body_of(impl_->run(write_call("POST", kApi + "/admin/raise-level")));
 }
 
 Result<std::string> Client::top_json(const std::string& sort) {
@@ -427,9 +421,7 @@ Result<Health> Client::health() {
 }
 
 Result<std::string> Client::metrics() {
-  auto response = impl_->run(read_call(kApi + "/metrics"));
-  if (!response) return response.error();
-  return std::move(response->http.body);
+  return body_of(impl_->run(read_call(kApi + "/metrics")));
 }
 
 }  // namespace kvstore::client

@@ -46,6 +46,16 @@ Result<T> parse_response(const Result<Response>& response,
   return std::move(*parsed);
 }
 
+inline Result<ResponseInfo> info_of(const Result<Response>& response) {
+  if (!response) return response.error();
+  return response->info;
+}
+
+inline Result<std::string> body_of(Result<Response> response) {
+  if (!response) return response.error();
+  return std::move(response->http.body);
+}
+
 inline std::string read_query(const ReadOptions& options) {
   // The server's default_consistency may be weaker.
   std::string query = "&" + consistency_parameter(options.consistency);
@@ -87,9 +97,7 @@ inline Call key_read_call(const std::string& path, std::string query) {
 }
 
 inline Call write_call(std::string method, std::string target) {
-  Call call;
-  call.request.method = std::move(method);
-  call.request.target = std::move(target);
+  Call call = read_call(std::move(target), std::move(method));
   call.is_write = true;
   return call;
 }

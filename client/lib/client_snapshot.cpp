@@ -43,9 +43,7 @@ Result<std::string> Client::mirror_json(const std::string& verb, std::string_vie
   Call call = verb.empty() ? read_call(kApi + "/mirror")
                            : read_call(kApi + "/mirror/" + percent_encode(verb), "POST");
   call.request.progress_extends = true;
-  auto response = verb.empty() ? impl_->run(call) : impl_->run_text(call, document);
-  if (!response) return response.error();
-  return std::move(response->http.body);
+  return body_of(verb.empty() ? impl_->run(call) : impl_->run_text(call, document));
 }
 
 Result<TakenSnapshot> Client::take_snapshot() {

@@ -36,14 +36,24 @@ Member member_of(const Json& object) {
   member.problem = get_string(object, "problem");
   member.match_index = get_number(object, "match_index");
   member.lag = get_number(object, "lag");
-  const Json* plugins = find_array(object, "plugins");
-  if (plugins == nullptr) return member;
-  for (const Json& plugin : *plugins) {
+  for (const Json& plugin : get_array(object, "plugins")) {
     if (!plugin.is_object()) continue;
     member.plugins.push_back(
         {get_string(plugin, "role"), get_string(plugin, "id"), get_string(plugin, "version")});
   }
   return member;
+}
+
+std::optional<Lease> lease_of(const Json& object) {
+  Lease lease;
+  lease.id = get_number(object, "id");
+  if (lease.id == 0) return std::nullopt;
+  lease.ttl = duration_of(object, "ttl_ms");
+  lease.remaining = duration_of(object, "remaining_ms");
+  lease.more_keys = get_bool(object, "more_keys");
+  if (find_array(object, "keys") && !read_array(object, "keys", key_of, &lease.keys))
+    return std::nullopt;
+  return lease;
 }
 
 }  // namespace
@@ -71,22 +81,6 @@ std::optional<Item> item_of(const Json& object) {
   item.ttl = duration_of(object, "ttl_ms");
   return item;
 }
-
-namespace {
-
-std::optional<Lease> lease_of(const Json& object) {
-  Lease lease;
-  lease.id = get_number(object, "id");
-  if (lease.id == 0) return std::nullopt;
-  lease.ttl = duration_of(object, "ttl_ms");
-  lease.remaining = duration_of(object, "remaining_ms");
-  lease.more_keys = get_bool(object, "more_keys");
-  if (find_array(object, "keys") && !read_array(object, "keys", key_of, &lease.keys))
-    return std::nullopt;
-  return lease;
-}
-
-}  // namespace
 
 std::optional<Change> read_change(const Json& line) {
   Change change;

@@ -28,6 +28,7 @@ class ItemLines {
 
  private:
   bool handle_line(const std::string& line);
+  bool fail(const std::string& what);
 
   const ItemSink* sink_;
   std::string line_;  // the incomplete last line

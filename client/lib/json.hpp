@@ -27,6 +27,12 @@ inline const Json* find_array(const Json& object, const char* name) {
   return field != nullptr && field->is_array() ? field : nullptr;
 }
 
+inline const Json& get_array(const Json& object, const char* name) {
+  static const Json kNone = Json::array();
+  const Json* list = find_array(object, name);
+  return list != nullptr ? *list : kNone;
+}
+
 inline std::string get_string(const Json& object, const char* name) {
   const Json* field = find_field(object, name);
   return field != nullptr && field->is_string() ? field->get<std::string>() : std::string();

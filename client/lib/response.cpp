@@ -62,8 +62,7 @@ std::vector<Endpoint> redirects_of(const Json& error) {
     if (!address.empty() && endpoint && servers.size() < kHostsMax) servers.push_back(*endpoint);
   };
   if (const Json* leader = find_object(error, "leader")) add(*leader);
-  if (const Json* hosts = find_array(error, "hosts"))
-    std::for_each(hosts->begin(), hosts->end(), add);
+  for (const Json& host : get_array(error, "hosts")) add(host);
   return servers;
 }
 

@@ -169,10 +169,8 @@ bool txn_writes(std::string_view text) {
   const Json document = sdk::parse_json<Json>(text);
   if (!document.is_object()) return true;
   for (const char* branch : {"then", "else"}) {
-    const Json* operations = find_array(document, branch);
-    if (operations == nullptr) continue;
-    for (const Json& operation : *operations) {
-      const std::string op = operation.is_object() ? get_string(operation, "op") : "";
+    for (const Json& operation : get_array(document, branch)) {
+      const std::string op = get_string(operation, "op");
       if (op != "get" && op != "range") return true;
     }
   }
