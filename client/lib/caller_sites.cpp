@@ -59,10 +59,8 @@ Caller::Search result_of(const std::deque<Probe>& probes) {
 
 std::vector<std::string> member_addresses(const Exchange& status) {
   std::vector<std::string> addresses;
-  const auto document = parse_object(status.response.body);
-  const Json* members = document ? find_array(*document, "members") : nullptr;
-  if (members == nullptr) return addresses;
-  for (const Json& member : *members) {
+  const Json document = parse_object(status.response.body).value_or(Json());
+  for (const Json& member : get_array(document, "members")) {
     const Json* apis = find_object(member, "api_addresses");
     if (apis == nullptr) continue;
     for (const Json& address : *apis) {
@@ -172,12 +170,10 @@ bool Caller::follows_switch(const Call& call, const HttpResponse& response, cons
 // A batch reports the refusal for each operation.
 bool Caller::follows_with_batch(const Call& call, const Response& response, Progress& progress) {
   if (response.http.header(kSiteField).empty()) return false;
-  const auto document = parse_object(response.http.body);
-  const Json* results = document ? find_array(*document, "results") : nullptr;
-  if (results == nullptr) return false;
+  const Json document = parse_object(response.http.body).value_or(Json());
   std::optional<Error> refusal;
   bool may_have_written = false;
-  for (const Json& result : *results) {
+  for (const Json& result : get_array(document, "results")) {
     const Json* error = find_object(result, "error");
     if (error != nullptr && get_string(*error, "code") == "standby") {
       refusal = error_of(*error, 409, true);

@@ -7,7 +7,6 @@
 #include "codec.hpp"
 #include "item_lines.hpp"
 #include "percent.hpp"
-#include "request_id.hpp"
 #include "txn_codec.hpp"
 
 namespace kvstore::client {

@@ -58,11 +58,9 @@ Result<BatchResult> Client::batch(const std::vector<Operation>& operations,
   }
   if (call.has_request_id()) call.is_incomplete = is_incomplete_batch;
   auto response = impl_->run_json(std::move(call), batch_document(operations));
-  if (!response) return response.error();
-  auto result = parse_batch_result(response->http.body);
-  if (!result || result->results.size() != operations.size()) {
-    return malformed(*response, "batch result");
-  }
+  auto result = parse_response(response, parse_batch_result, "batch result");
+  if (!result) return result;
+  if (result->results.size() != operations.size()) return malformed(*response, "batch result");
   for (size_t i = 0; i < operations.size(); ++i) {
     std::optional<Error>& error = result->results[i].error;
     if (!error || !writes(operations[i])) continue;
@@ -71,8 +69,7 @@ Result<BatchResult> Client::batch(const std::vector<Operation>& operations,
       error->kind = ErrorKind::kUnknownOutcome;
     if (error->kind == ErrorKind::kUnknownOutcome) error->request = response->request;
   }
-  result->info = response->info;
-  return std::move(*result);
+  return result;
 }
 
 Result<DeleteRangeResult> Client::delete_range(const KeyRange& range,

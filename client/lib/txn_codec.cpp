@@ -1,5 +1,7 @@
 #include "txn_codec.hpp"
 
+#include <array>
+
 #include <kvstore/sdk/text/base64.hpp>
 #include <kvstore/sdk/text/json.hpp>
 
@@ -9,6 +11,12 @@
 
 namespace kvstore::client {
 namespace {
+
+// The names of Compare::Target, Compare::Op and Operation::Kind, in the order of their values.
+constexpr std::array kTargetNames{"value",   "mod_revision", "create_revision",
+                                  "version", "lease",        "exists"};
+constexpr std::array kCompareOpNames{"=", "!=", "<", ">"};
+constexpr std::array kOperationNames{"put", "delete", "get", "range"};
 
 // Keys may contain any bytes, so they are always sent as base64.
 void set_bytes(Json& object, const std::string& name, const std::string& bytes) {
@@ -33,40 +41,9 @@ void set_range(Json& object, const KeyRange& range) {
   }
 }
 
-const char* target_name(Compare::Target target) {
-  switch (target) {
-    case Compare::Target::kValue:
-      return "value";
-    case Compare::Target::kModRevision:
-      return "mod_revision";
-    case Compare::Target::kCreateRevision:
-      return "create_revision";
-    case Compare::Target::kVersion:
-      return "version";
-    case Compare::Target::kLease:
-      return "lease";
-    case Compare::Target::kExists:
-      break;
-  }
-  return "exists";
-}
-
-const char* compare_op_name(Compare::Op op) {
-  switch (op) {
-    case Compare::Op::kEqual:
-      return "=";
-    case Compare::Op::kNotEqual:
-      return "!=";
-    case Compare::Op::kLess:
-      return "<";
-    case Compare::Op::kGreater:
-      break;
-  }
-  return ">";
-}
-
 Json compare_document(const Compare& compare) {
-  Json out = {{"target", target_name(compare.target)}, {"op", compare_op_name(compare.op)}};
+  Json out = {{"target", kTargetNames.at(static_cast<size_t>(compare.target))},
+              {"op", kCompareOpNames.at(static_cast<size_t>(compare.op))}};
   set_range(out, compare.range);
   if (compare.target == Compare::Target::kValue) {
     out["value"] = sdk::base64_encode(compare.value);
@@ -78,22 +55,8 @@ Json compare_document(const Compare& compare) {
   return out;
 }
 
-const char* kind_name(Operation::Kind kind) {
-  switch (kind) {
-    case Operation::Kind::kPut:
-      return "put";
-    case Operation::Kind::kDelete:
-      return "delete";
-    case Operation::Kind::kGet:
-      return "get";
-    case Operation::Kind::kRange:
-      break;
-  }
-  return "range";
-}
-
 Json operation_document(const Operation& operation, bool with_condition) {
-  Json out = {{"op", kind_name(operation.kind)}};
+  Json out = {{"op", kOperationNames.at(static_cast<size_t>(operation.kind))}};
   set_range(out, operation.range);
   if (operation.kind == Operation::Kind::kPut) out["value"] = sdk::base64_encode(operation.value);
   if (operation.lifetime.lease != 0) out["lease"] = operation.lifetime.lease;
