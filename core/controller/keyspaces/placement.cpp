@@ -52,8 +52,7 @@ Placement::Placement(Catalog* catalog, std::vector<Host> hosts, uint32_t feature
       hosts_(std::move(hosts)),
       remembers_(feature_level >= kv::kWantedReplicasLevel) {
   for (Keyspace& keyspace : catalog_.keyspaces) {
-    if (keyspace.wanted != 0) continue;
-    want(&keyspace, keyspace.staying(), /*grows=*/true);
+    if (keyspace.wanted == 0) want(&keyspace, keyspace.staying(), /*grows=*/true);
   }
 }
 
@@ -214,17 +213,15 @@ Status Placement::move(const std::string& name, const std::string& from, const s
   Keyspace* keyspace = *found;
   if (Status s = check_quorum(*keyspace); !s.ok()) return s;
   const ReplicaInfo* old = keyspace->staying_on(from);
-  if (old == nullptr && has_replica_on(*keyspace, from)) {
+  if (old != nullptr) return move_to(keyspace, *old, to);
+  if (has_replica_on(*keyspace, from)) {
     return {Code::kNotFound,
             fmt::format("the replica of '{}' on '{}' is already being moved", name, from),
             Reason::kNotAMember};
   }
-  if (old == nullptr) {
-    if (Status s = named_host(from).status(); !s.ok()) return s;
-    return {Code::kNotFound, fmt::format("'{}' has no replica of '{}'", from, name),
-            Reason::kNotAMember};
-  }
-  return move_to(keyspace, *old, to);
+  if (Status s = named_host(from).status(); !s.ok()) return s;
+  return {Code::kNotFound, fmt::format("'{}' has no replica of '{}'", from, name),
+          Reason::kNotAMember};
 }
 
 Status Placement::move_to(Keyspace* keyspace, const ReplicaInfo& old, const std::string& to) {

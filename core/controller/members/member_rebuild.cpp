@@ -48,11 +48,12 @@ bool has_quorum_without(raft::NodeId node, const Keyspace& keyspace, const Membe
   return 2 * working > std::max(possible_voters.size(), keyspace.staying());
 }
 
-Status readmit(raft::NodeId member, const Admission& admission, Membership* membership,
-               raft::Configuration* configuration) {
+Status readmit(raft::NodeId member, const Admission& admission, VoterCheck* voters,
+               Membership* membership, raft::Configuration* configuration) {
   configuration->remove(member);
   membership->remove(member);
-  return membership->admit(admission);
+  const Status status = membership->admit(admission);
+  return status.ok() ? voters->check(*configuration) : status;
 }
 
 }  // namespace
@@ -90,8 +91,7 @@ void MemberRebuild::repair(raft::NodeId member) {
     const Result<Plan> found = plan(name, Survey());
     if (!found || found->old != member || !awaits_repair(member))
       return Status(Code::kConflict, "the member no longer waits for a repair");
-    const Status status = readmit(member, found->admission, membership, configuration);
-    return status.ok() ? voters->check(*configuration) : status;
+    return readmit(member, found->admission, voters.get(), membership, configuration);
   };
   manager_.enqueue(edit, next_repair_ms_, [name](const Status& status) {
     if (status.ok()) KVS_LOG(kWarn, "repair", "'{}' is damaged, and rejoins with a new id", name);
@@ -215,8 +215,7 @@ void MemberRebuild::replace(ControlPtr control, const Request& request, const Su
     if (!found->old || request.is_dry_run) return Status();
     if (!request.force && !found->without_quorum.empty())
       return endangers_keyspaces(request.name, found->without_quorum);
-    Status status = readmit(found->old, found->admission, membership, configuration);
-    if (status.ok()) status = call->voters.check(*configuration);
+    Status status = readmit(found->old, found->admission, &call->voters, membership, configuration);
     return status.ok() ? call->barrier.check() : status;
   };
   manager_.enqueue(edit, call->control->deadline_ms, [this, call](const Status& status) {
