@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "caller_progress.hpp"
+#include "client_impl.hpp"
 #include "nearest.hpp"
 
 namespace kvstore::client {
@@ -56,9 +57,7 @@ bool is_certain(const Call& call, const Error& error) {
 
 // Every user may read an empty range.
 Call revision_call() {
-  Call call;
-  call.request.method = "GET";
-  call.request.target = "/api/v1/kv?start=0&end=0&consistency=linearizable";
+  Call call = read_call(kApi + "/kv?start=0&end=0&consistency=linearizable");
   call.is_cheap = true;
   return call;
 }

@@ -9,7 +9,7 @@
 #include <kvstore/sdk/text/json.hpp>
 #include <kvstore/sdk/text/secret.hpp>
 
-#include "json.hpp"
+#include "client_impl.hpp"
 
 namespace kvstore::client {
 namespace {
@@ -25,20 +25,16 @@ bool is_token(std::string_view text) {
          std::ranges::all_of(text, [](char c) { return c > ' ' && c <= '~'; });
 }
 
-Error invalid_credential(const std::string& message) {
-  return {ErrorKind::kInvalidArgument, "invalid_argument", message};
-}
-
 Result<std::string> secret_in(const std::string& path) {
   std::ifstream file(path, std::ios::binary);
   std::string text(2 * kTokenBytesMax, '\0'), problem;
   file.read(text.data(), static_cast<std::streamsize>(text.size()));
   if (!file.is_open() || file.bad())
-    return invalid_credential("cannot read the credential in " + path + ": " +
-                              std::generic_category().message(errno));
+    return invalid_argument("cannot read the credential in " + path + ": " +
+                            std::generic_category().message(errno));
   text.resize(static_cast<size_t>(file.gcount()));
   const auto secret = sdk::parse_secret(text, &problem);
-  if (!secret) return invalid_credential(path + " " + problem);
+  if (!secret) return invalid_argument(path + " " + problem);
   return std::string(*secret);
 }
 
@@ -49,9 +45,9 @@ Result<std::shared_ptr<Credentials>> Credentials::create(const ClientOptions& op
   const bool has_user = !options.user.empty() || has_password;
   const bool has_token = !options.token.empty() || !options.token_file.empty();
   if (!has_user && !has_token) return std::shared_ptr<Credentials>();
-  if (has_user && has_token) return invalid_credential("give a token or a user, not both");
+  if (has_user && has_token) return invalid_argument("give a token or a user, not both");
   if (has_user && (options.user.empty() || !has_password))
-    return invalid_credential("a login needs both a user and a password");
+    return invalid_argument("a login needs both a user and a password");
   auto out = std::make_shared<Credentials>();
   out->user_ = options.user;
   const std::string& path = has_user ? options.password_file : options.token_file;
@@ -71,14 +67,14 @@ Result<std::shared_ptr<Credentials>> Credentials::create(const ClientOptions& op
 std::optional<Error> Credentials::set_secret(std::string_view text) {
   if (!has_password()) {
     if (!is_token(text))
-      return invalid_credential("the token must be 1 to 16384 visible ASCII characters");
+      return invalid_argument("the token must be 1 to 16384 visible ASCII characters");
     token_.text = text;
     return std::nullopt;
   }
   try {
     login_document_ = Json{{"user", user_}, {"password", text}}.dump();
   } catch (const Json::type_error&) {
-    return invalid_credential("the user and the password must be UTF-8");
+    return invalid_argument("the user and the password must be UTF-8");
   }
   return std::nullopt;
 }
