@@ -23,6 +23,10 @@ def test_a_voter_is_rebuilt():
         create(first, "pair", nodes=[first.name, victim.name])
         for name in "default", "events", "pair":
             client(first, "--keyspace", name, "put", "k", name)
+        # A move has no dry run, so it must not start.
+        assert "--dry-run" in client(first, "keyspace", "move", "pair", victim.name, "--dry-run", code=2)
+        equal(refusal(first, "POST", "/cluster/drain", {"node_id": victim.name, "dry_run": True}), (400, "invalid"))
+        equal(refusal(first, "POST", "/cluster/rebalance", {"dry_run": True}), (400, "invalid"))
         assert "keep the voter" in client(first, "member", "rebuild", victim.name)
         victim.kill()
         wait_for("the outage", lambda: "node3 (unreachable)" in client(first, "keyspace", "get", "events"))
@@ -194,8 +198,12 @@ def test_a_pending_replacement_is_not_a_lost_quorum():
         first, victim = cluster[0], cluster[2]
         create(first, "events")
         victim.kill()
-        wipe(victim, first)
         client(first, "member", "replace", victim.name, victim.name)
+        wipe(victim, first)
+        advice = "node3 runs with an empty data directory"
+        wait_for("the advice", lambda: advice in client(first, "keyspace", "get", "events"))
+        for command in ["member", "replace", "node3", "node3"], ["keyspace", "create", "new", "--nodes=node3"]:
+            assert advice in client(first, *command, code=5)
         client(first, "member", "rebuild", victim.name)
         await_agreement(victim, "events")
 
@@ -254,10 +262,24 @@ def test_an_interrupted_rebuild_keeps_the_role():
 def test_a_lost_replica_elsewhere_is_no_quorum():
     with Cluster() as cluster:
         first, other, victim = cluster[0], add_host(cluster), add_host(cluster)
-        create(first, "events")
-        other.kill()
-        shutil.rmtree(other.data_dir / "replicas")
+        for name in "copied", "events":
+            create(first, name, nodes=[node.name for node in cluster.nodes])
+        other.stop()
+        shutil.copytree(other.data_dir, cluster.dir / "copy")
         other.restart()
+        client(first, "--keyspace", "copied", "put", "k", "old")
+        await_agreement(other, "copied")
+        other.kill()
+        shutil.rmtree(other.data_dir)
+        (cluster.dir / "copy").rename(other.data_dir)
+        shutil.rmtree(*other.data_dir.glob("replicas/events.*"))
+        other.restart()
+        client(first, "--keyspace", "copied", "put", "k", "v")
+        wait_for("the detection", lambda: "an old copy of its disk" in client(first, "keyspace", "get", "copied"))
         victim.kill()
         wipe(victim, first)
-        assert "have no quorum: events" in client(first, "member", "rebuild", victim.name, code=5)
+        assert "have no quorum: copied, events" in client(first, "member", "rebuild", victim.name, code=5)
+        client(first, "member", "rebuild", victim.name, "--force", "--give-up-after=1s", code=5)
+        wait_for("the loss of the quorum", lambda: ok(first, "GET", "/keyspaces/copied").get("quorum_lost"))
+        client(first, "keyspace", "recover", "copied")
+        equal(ok(other, "GET", "/keyspaces/copied/kv/k?raw"), b"v")

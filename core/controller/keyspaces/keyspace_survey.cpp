@@ -11,6 +11,7 @@
 
 #include "controller/keyspaces/hosts.hpp"
 #include "node/json_bytes.hpp"
+#include "node/members/obstacle.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -100,6 +101,9 @@ void Survey::add(raft::NodeId node, const std::string& response) {
     for (const nlohmann::json& voter : replica["voters"]) {
       if (voter.is_string()) replicas_[id].voters.insert(voter.get<std::string>());
     }
+    for (const nlohmann::json& other : replica["reverted"]) {
+      if (other.is_number_unsigned()) replicas_[id].reverted.insert({other.get<uint64_t>()});
+    }
   }
 }
 
@@ -174,6 +178,17 @@ const ReplicaInfo* Survey::leader_of(const Keyspace& keyspace) const {
 }
 
 std::string Survey::state_of(const ReplicaInfo& replica, const Membership& members) const {
+  return is_reverted(replica) ? "lost" : own_state_of(replica, members);
+}
+
+// The replica itself learns of its loss only from a leader, so the others are asked.
+bool Survey::is_reverted(const ReplicaInfo& replica) const {
+  return replicas_.contains(replica.id) && std::ranges::any_of(replicas_, [&](const auto& other) {
+           return other.second.reverted.contains(replica.id);
+         });
+}
+
+std::string Survey::own_state_of(const ReplicaInfo& replica, const Membership& members) const {
   if (members.find(replica.node) == nullptr) return "lost";
   if (!versions_.contains(replica.node)) return "unreachable";
   const auto found = replicas_.find(replica.id);
@@ -204,7 +219,7 @@ const ReplicaInfo* Survey::find_silent(const Keyspace& keyspace, const Membershi
     // A node runs only its oldest replica of a keyspace, so the others are empty.
     const bool is_known = std::ranges::any_of(keyspace.replicas, [&](const ReplicaInfo& r) {
       return r.node == replica.node && r.id <= replica.id && replicas_.contains(r.id) &&
-             state_of(r, members) != "lost";
+             own_state_of(r, members) != "lost";
     });
     if (!is_known && state_of(replica, members) != "lost") return &replica;
   }
@@ -212,10 +227,11 @@ const ReplicaInfo* Survey::find_silent(const Keyspace& keyspace, const Membershi
 }
 
 // A replica asks the voters of its own log, and those with a newer log refuse (Raft thesis, 3.6.1).
+// It neither counts the vote of one that it knows to have lost entries, nor votes for it.
 bool Survey::may_be_elected(const Keyspace& keyspace, const ReplicaInfo& candidate,
                             const Membership& members) const {
   const auto has_log = [&](const ReplicaInfo& replica) {
-    const std::string state = state_of(replica, members);
+    const std::string state = own_state_of(replica, members);
     return state == "voter" || (state == "joining" && is_survivor(replica));
   };
   if (!has_log(candidate)) return false;
@@ -225,7 +241,8 @@ bool Survey::may_be_elected(const Keyspace& keyspace, const ReplicaInfo& candida
   if (own.state != "voter" && !candidate.leaving) return false;
   const auto votes = std::ranges::count_if(keyspace.replicas, [&](const ReplicaInfo& other) {
     return own.voters.contains(other.node_name) && has_log(other) &&
-           progress_of(other.id)->last <= own.progress.last;
+           progress_of(other.id)->last <= own.progress.last && !own.reverted.contains(other.id) &&
+           !replicas_.at(other.id).reverted.contains(candidate.id);
   });
   return std::cmp_greater(2 * votes, own.voters.size());
 }
@@ -374,9 +391,7 @@ std::string Survey::damage_of(const Keyspace& keyspace, const ReplicaInfo& repli
 
 std::string Survey::problem_of(const Keyspace& keyspace, const Catalog& catalog,
                                const Membership& members, size_t eligible_hosts) const {
-  std::string problem = has_lost_quorum(keyspace, members)
-                            ? quorum_loss(keyspace, catalog).message()
-                            : outage_of(keyspace, members);
+  std::string problem = outage_of(keyspace, catalog, members);
   const auto add = [&](const std::string& cause) {
     if (problem.find(cause) != std::string::npos) return;
     problem += (problem.empty() ? fmt::format("'{}' is degraded; ", keyspace.name) : "; ") + cause;
@@ -408,8 +423,13 @@ Status Survey::quorum_loss(const Keyspace& keyspace, const Catalog& catalog) con
       Reason::kQuorumLoss};
 }
 
-std::string Survey::outage_of(const Keyspace& keyspace, const Membership& members) const {
-  if (is_restoring(keyspace)) return fmt::format("'{}' is being restored", keyspace.name);
+std::string Survey::outage_of(const Keyspace& keyspace, const Catalog& catalog,
+                              const Membership& members) const {
+  if (has_lost_quorum(keyspace, members)) return quorum_loss(keyspace, catalog).message();
+  if (is_restoring(keyspace)) {
+    return fmt::format("'{}' is being {}", keyspace.name,
+                       catalog.predecessor(keyspace.name) != nullptr ? "recovered" : "restored");
+  }
   const bool serves = has_leader(keyspace);
   std::set<std::string> voters;  // that respond
   for (const ReplicaInfo& replica : keyspace.replicas) {
@@ -422,7 +442,9 @@ std::string Survey::outage_of(const Keyspace& keyspace, const Membership& member
     const std::string state = state_of(replica, members);
     const std::string& node = replica.node_name;
     const bool blocks = blocks_move(keyspace, replica, members);
-    if (blocks && members.find_name(node) == nullptr) {
+    if (empty_nodes_.contains(replica.node) && !(serves && replica.leaving)) {
+      causes.push_back(empty_node_advice(node));
+    } else if (blocks && members.find_name(node) == nullptr) {
       causes.push_back(fmt::format("its move waits for {}, which was removed: {}", node,
                                    withdrawal_advice(keyspace, node, voters)));
     } else if (blocks && state != "lost") {
@@ -469,6 +491,7 @@ void take_survey(const Context& ctx, const LocalReplicas& local, Forwarder* forw
       backup_of.empty() ? "" : text_of(nlohmann::json{{"backup_of", backup_of}});
   const auto inquiry = std::make_shared<Inquiry>(Inquiry{std::move(done), members.size()});
   for (const MemberInfo& member : members) {
+    if (ctx.supervisor().runs_empty(member.id)) inquiry->survey.add_empty(member.id);
     auto on_response = [inquiry, node = member.id](ControlOutcome&& outcome) {
       inquiry->survey.add(node, outcome.json);
       if (--inquiry->outstanding == 0) inquiry->done(inquiry->survey);

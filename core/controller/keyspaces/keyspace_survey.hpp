@@ -24,6 +24,8 @@ class Survey {
  public:
   // Ignores a malformed response.
   void add(raft::NodeId node, const std::string& response);
+  // See Supervisor::runs_empty().
+  void add_empty(raft::NodeId node) { empty_nodes_.insert(node); }
 
   // Returns true if all of them have a catalog of at least this version.
   bool all_know(uint64_t version) const;
@@ -45,7 +47,8 @@ class Survey {
   // Returns true if so many replicas are lost that the others cannot elect a leader.  During a move
   // the voters are unknown, so this is false until all remaining replicas have responded.
   bool has_lost_quorum(const Keyspace& keyspace, const Membership& members) const;
-  // Returns the state that the replica would have if it were not leaving.
+  // Returns the state that the replica would have if it were not leaving.  One from an old copy of
+  // its disk is lost, because its group does not count it.
   std::string state_of(const ReplicaInfo& replica, const Membership& members) const;
   // Returns true if the replica has reported a log that a recovery could copy.
   bool is_survivor(const ReplicaInfo& replica) const;
@@ -65,6 +68,9 @@ class Survey {
   bool is_repair_due(const Keyspace& keyspace, const ReplicaInfo& replica,
                      const Membership& members) const;
   Placement::Findings findings(const Catalog& catalog, const Membership& members) const;
+  // Returns the cause and the remedy, or "" if the keyspace needs no attention.
+  std::string problem_of(const Keyspace& keyspace, const Catalog& catalog,
+                         const Membership& members, size_t eligible_hosts) const;
   // These return a keyspace, and the response of keyspace.list, as VERBS.md describes them.
   nlohmann::ordered_json describe(const Keyspace& keyspace, const Catalog& catalog,
                                   const Context& ctx) const;
@@ -86,8 +92,12 @@ class Survey {
     bool lacks_space = false;
     bool is_damaged = false, wants_repair = false;
     std::set<std::string> voters = {};  // the names of their nodes; old versions send none
+    std::set<raft::NodeId> reverted = {};
   };
 
+  bool is_reverted(const ReplicaInfo& replica) const;
+  // Like state_of(), but without what other replicas know about it.
+  std::string own_state_of(const ReplicaInfo& replica, const Membership& members) const;
   bool may_be_elected(const Keyspace& keyspace, const ReplicaInfo& candidate,
                       const Membership& members) const;
   // Returns true if the keyspace has a leader, which waits for this new replica in vain.
@@ -102,16 +112,15 @@ class Survey {
   // Returns the error for a keyspace that has lost its quorum, with the remedy.
   Status quorum_loss(const Keyspace& keyspace, const Catalog& catalog) const;
   // Returns why too few replicas of any other keyspace work, or "".
-  std::string outage_of(const Keyspace& keyspace, const Membership& members) const;
-  // Returns the cause and the remedy, or "" if the keyspace needs no attention.
-  std::string problem_of(const Keyspace& keyspace, const Catalog& catalog,
-                         const Membership& members, size_t eligible_hosts) const;
+  std::string outage_of(const Keyspace& keyspace, const Catalog& catalog,
+                        const Membership& members) const;
   nlohmann::ordered_json describe_replica(const ReplicaInfo& replica, const ReplicaInfo* leader,
                                           const Membership& members) const;
 
   std::map<raft::NodeId, uint64_t> versions_;    // by node
   std::map<raft::NodeId, uint64_t> room_bytes_;  // by node
   std::map<raft::NodeId, Replica> replicas_;
+  std::set<raft::NodeId> empty_nodes_;
   uint64_t oldest_rules_revision_ = UINT64_MAX;
   std::map<raft::NodeId, std::string> backup_nodes_;  // with its settings; old versions send none
 };

@@ -8,6 +8,7 @@
 
 #include "base/assert.hpp"
 #include "node/arguments.hpp"
+#include "node/members/obstacle.hpp"
 #include "raft/detail/random.hpp"
 
 namespace kvstore::node {
@@ -51,8 +52,7 @@ Placement::Placement(Catalog* catalog, std::vector<Host> hosts, uint32_t feature
       hosts_(std::move(hosts)),
       remembers_(feature_level >= kv::kWantedReplicasLevel) {
   for (Keyspace& keyspace : catalog_.keyspaces) {
-    if (keyspace.wanted != 0) continue;
-    want(&keyspace, keyspace.staying(), /*grows=*/true);
+    if (keyspace.wanted == 0) want(&keyspace, keyspace.staying(), /*grows=*/true);
   }
 }
 
@@ -213,17 +213,15 @@ Status Placement::move(const std::string& name, const std::string& from, const s
   Keyspace* keyspace = *found;
   if (Status s = check_quorum(*keyspace); !s.ok()) return s;
   const ReplicaInfo* old = keyspace->staying_on(from);
-  if (old == nullptr && has_replica_on(*keyspace, from)) {
+  if (old != nullptr) return move_to(keyspace, *old, to);
+  if (has_replica_on(*keyspace, from)) {
     return {Code::kNotFound,
             fmt::format("the replica of '{}' on '{}' is already being moved", name, from),
             Reason::kNotAMember};
   }
-  if (old == nullptr) {
-    if (Status s = named_host(from).status(); !s.ok()) return s;
-    return {Code::kNotFound, fmt::format("'{}' has no replica of '{}'", from, name),
-            Reason::kNotAMember};
-  }
-  return move_to(keyspace, *old, to);
+  if (Status s = named_host(from).status(); !s.ok()) return s;
+  return {Code::kNotFound, fmt::format("'{}' has no replica of '{}'", from, name),
+          Reason::kNotAMember};
 }
 
 Status Placement::move_to(Keyspace* keyspace, const ReplicaInfo& old, const std::string& to) {
@@ -258,8 +256,7 @@ Status Placement::move_all(const std::string& from, const std::string& to, bool 
     if (!quorum.ok()) problem_ += (problem_.empty() ? "" : "; ") + quorum.message();
     const ReplicaInfo* old = keyspace.staying_on(from);
     if (old == nullptr) continue;
-    const bool is_lost = found_.lost_replicas.contains(old->id) ||
-                         std::ranges::count(hosts_, old->node, &Host::id) == 0;
+    const bool is_lost = found_.lost_replicas.contains(old->id) || host_of(old->node) == nullptr;
     if (!quorum.ok() && is_lost) continue;
     if (const Status s = move_to(&keyspace, *old, to); !s.ok()) return quorum.ok() ? s : quorum;
   }
@@ -271,9 +268,7 @@ Status Placement::move_all(const std::string& from, const std::string& to, bool 
 }
 
 Status Placement::drain(const std::string& name) {
-  std::erase_if(catalog_.drained, [this](raft::NodeId node) {
-    return std::ranges::count(hosts_, node, &Host::id) == 0;
-  });
+  std::erase_if(catalog_.drained, [this](raft::NodeId node) { return host_of(node) == nullptr; });
   if (const Result<const Host*> host = named_host(name)) catalog_.drained.insert((*host)->id);
   return move_all(name, "");
 }
@@ -475,6 +470,7 @@ const Host* Placement::best_host(const Keyspace& keyspace, raft::NodeId without)
 }
 
 Status Placement::add_replica(Keyspace* keyspace, const Host& host, size_t position) {
+  if (host.runs_empty) return {Code::kConflict, empty_node_advice(host.name)};
   if (catalog_.replicas_on(host.id) >= Catalog::kNodeReplicasMax) {
     return {Code::kConflict, fmt::format("'{}' already hosts the limit of {} keyspaces", host.name,
                                          Catalog::kNodeReplicasMax + 1)};

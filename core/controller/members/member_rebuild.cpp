@@ -48,11 +48,12 @@ bool has_quorum_without(raft::NodeId node, const Keyspace& keyspace, const Membe
   return 2 * working > std::max(possible_voters.size(), keyspace.staying());
 }
 
-Status readmit(raft::NodeId member, const Admission& admission, Membership* membership,
-               raft::Configuration* configuration) {
+Status readmit(raft::NodeId member, const Admission& admission, VoterCheck* voters,
+               Membership* membership, raft::Configuration* configuration) {
   configuration->remove(member);
   membership->remove(member);
-  return membership->admit(admission);
+  const Status status = membership->admit(admission);
+  return status.ok() ? voters->check(*configuration) : status;
 }
 
 }  // namespace
@@ -90,8 +91,7 @@ void MemberRebuild::repair(raft::NodeId member) {
     const Result<Plan> found = plan(name, Survey());
     if (!found || found->old != member || !awaits_repair(member))
       return Status(Code::kConflict, "the member no longer waits for a repair");
-    const Status status = readmit(member, found->admission, membership, configuration);
-    return status.ok() ? voters->check(*configuration) : status;
+    return readmit(member, found->admission, voters.get(), membership, configuration);
   };
   manager_.enqueue(edit, next_repair_ms_, [name](const Status& status) {
     if (status.ok()) KVS_LOG(kWarn, "repair", "'{}' is damaged, and rejoins with a new id", name);
@@ -112,6 +112,14 @@ void MemberRebuild::return_replicas(const MemberInfo& member) {
 
 bool MemberRebuild::responds(raft::NodeId node) const {
   return node == ctx_.identity().id || peers_.is_connected(node);
+}
+
+bool MemberRebuild::is_replaceable(raft::NodeId member) const {
+  const auto found = namesakes_.find(member);
+  const PeerInfo* peer = peers_.find(member);
+  return found != namesakes_.end() && !responds(member) &&
+         ctx_.now_ms() <= found->second.heard_ms + kNamesakeAgeMsMax &&
+         (peer == nullptr || peer->heard_ms <= found->second.heard_ms);
 }
 
 // Returns the feature level to which the cluster rises as soon as this member is removed.
@@ -135,11 +143,7 @@ Result<MemberRebuild::Plan> MemberRebuild::plan(const std::string& name,
     return Status(Code::kConflict, fmt::format("'{}' runs without its files: stop it first", name));
   if (responds(member->id) && !obstacle_of(ctx_, peers_, name).lasting) return plan;
 
-  const auto namesake = namesakes_.find(member->id);
-  const PeerInfo* peer = peers_.find(member->id);
-  if (responds(member->id) || namesake == namesakes_.end() ||
-      ctx_.now_ms() > namesake->second.heard_ms + kNamesakeAgeMsMax ||
-      (peer != nullptr && peer->heard_ms > namesake->second.heard_ms)) {
+  if (!is_replaceable(member->id)) {
     return Status(Code::kConflict,
                   fmt::format("no empty node called '{}' has contacted the leader. If it is only "
                               "stopped, start it. If its data is lost, start it with an empty "
@@ -147,17 +151,18 @@ Result<MemberRebuild::Plan> MemberRebuild::plan(const std::string& name,
                               name),
                   Reason::kNoContact);
   }
-  if (const uint32_t level = level_without(name); namesake->second.level_max < level) {
+  const Namesake& namesake = namesakes_.at(member->id);
+  if (const uint32_t level = level_without(name); namesake.level_max < level) {
     return Status(
         Code::kConflict,
         fmt::format(
             "the empty node '{}' supports at most feature level {}, but the others would have {} "
             "before it joins: upgrade it first",
-            name, namesake->second.level_max, level));
+            name, namesake.level_max, level));
   }
-  plan.admission.address = namesake->second.address;
+  plan.admission.address = namesake.address;
   plan.old = member->id;
-  if (namesake->second.is_repair) return plan;
+  if (namesake.is_repair) return plan;
   for (const Keyspace& keyspace : catalog_->keyspaces) {
     const Keyspace* old = catalog_->predecessor(keyspace.name);
     const bool is_survivor = old != nullptr && old->staying_on(name) != nullptr;
@@ -210,8 +215,7 @@ void MemberRebuild::replace(ControlPtr control, const Request& request, const Su
     if (!found->old || request.is_dry_run) return Status();
     if (!request.force && !found->without_quorum.empty())
       return endangers_keyspaces(request.name, found->without_quorum);
-    Status status = readmit(found->old, found->admission, membership, configuration);
-    if (status.ok()) status = call->voters.check(*configuration);
+    Status status = readmit(found->old, found->admission, &call->voters, membership, configuration);
     return status.ok() ? call->barrier.check() : status;
   };
   manager_.enqueue(edit, call->control->deadline_ms, [this, call](const Status& status) {
