@@ -9,7 +9,6 @@ import re
 import threading
 from pathlib import Path
 
-import grpc
 from google.protobuf.json_format import MessageToDict
 from harness import MIB, SANITIZED, Cluster, basic, equal, fails, pb, prefix, wait_for
 from raw_http2 import INTERNAL_ERROR, PUT, RANGE, REFUSED_STREAM, Client, framed, metric, window_update
@@ -363,10 +362,7 @@ def test_a_read_of_the_newest_state_is_never_compacted():
         compactor = pool.submit(compact)
         try:
             for _ in range(200):
-                try:
-                    node.kv.Range(**ALL, sort_target="MOD", limit=1)
-                except grpc.RpcError as error:
-                    equal(error.code(), grpc.StatusCode.UNAVAILABLE)
+                check_values((kv.value for kv in node.kv.Range(**ALL, sort_target="MOD", limit=1).kvs), 1, 55_000)
         finally:
             done.set()
         compactor.result()

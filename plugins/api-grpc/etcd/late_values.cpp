@@ -69,6 +69,20 @@ void LateValues::hold_values(Message* message) {
   }
 }
 
+// A piece would take as much memory, but without a slot it could follow a compaction.
+void LateValues::fill_if_small(const Reader& reader, Items* items) {
+  uint64_t bytes = filled_bytes_;
+  for (const mvccpb::KeyValue& item : *items) {
+    if (is_deferred(item.value())) bytes += values_.at(encoded(item.value())).bytes;
+  }
+  if (bytes == filled_bytes_ || bytes > std::min(call_.piece_bytes(), kLatePieceBytesMax)) return;
+  filled_bytes_ = bytes;
+  call_.charge_piece(bytes);
+  for (mvccpb::KeyValue& item : *items) {
+    if (is_deferred(item.value())) item.set_value(reader.value(item.key()));
+  }
+}
+
 void LateValues::keep(Reader* reader) {
   if (reads_.empty() || held_revisions_.size() == kHeldReadersMax) return;
   if (const auto found = reads_.find(reader->revision()); found != reads_.end()) {

@@ -18,6 +18,8 @@ namespace kvstore::grpc::etcd {
 // shape and order.  Its keys stay in memory.  RangeEncoder avoids that too, for lists in key order.
 class LateValues {
  public:
+  using Items = google::protobuf::RepeatedPtrField<mvccpb::KeyValue>;
+
   explicit LateValues(Call& call) : call_(call), format_(call.range_format()) {}
   LateValues(const LateValues&) = delete;
   ~LateValues() { call_.charge_piece(0); }
@@ -36,6 +38,8 @@ class LateValues {
   bool is_deferred(std::string_view field) const {
     return !marker_.empty() && field.starts_with(marker_);
   }
+  // Replaces the placeholders of a finished range with their values, if those fit into one piece.
+  void fill_if_small(const Reader& reader, Items* items);
   // Takes over the reader if defer() needs it, so that no compaction removes the values.
   // A response keeps only a few readers.
   void keep(Reader* reader);
@@ -77,6 +81,7 @@ class LateValues {
   Position position_;
   size_t stored_end_ = 0;  // follows the last placeholder whose value is read from the store
   uint64_t rest_bytes_ = 0;
+  uint64_t filled_bytes_ = 0;          // the values that fill_if_small() has read
   uint64_t held_bytes_ = 0;            // the memory of text_ and values_
   std::set<uint64_t> held_revisions_;  // whose readers are kept
 };

@@ -202,6 +202,7 @@ void read_range(Call& call, const Reader& reader, const pb::RangeRequest& reques
   };
   scan_selected(call, reader, op, late, std::ref(take));
   arrange(call, request, response, &reader, late);
+  if (late != nullptr) late->fill_if_small(reader, response->mutable_kvs());
   if (op.limit != 0 && response->more())
     count = count_for_page(call, reader, request, response->kvs().rbegin()->key(), op.limit - 1);
   response->set_count(static_cast<int64_t>(count));
