@@ -33,6 +33,7 @@ class Call : public std::enable_shared_from_this<Call> {
   Scheduler& scheduler() const { return *scheduler_; }  // [any-thread]
   uint64_t now_ns() const { return scheduler_->loop().now_ns(); }
   bool is_stopping() const { return scheduler_->is_stopping_; }
+  bool is_cancelled() const { return is_cancelled_; }  // [any-thread]
 
   // Waits for wake(), cancel(), the server's stop or the given time, and may return earlier.  One
   // at a time.
@@ -59,7 +60,6 @@ class Call : public std::enable_shared_from_this<Call> {
   virtual Task<> serve() = 0;
   // Replaces `error` with Context::misdirection() if that is its cause, and nothing was written.
   void explain(std::string_view keyspace, uint64_t group, sdk::EngineError* error) const;
-  bool is_cancelled() const { return is_cancelled_; }  // [any-thread]
 
  private:
   friend class Scheduler;

@@ -38,6 +38,8 @@ void ReturnedItems::copy(const kvs_item& item, mvccpb::KeyValue* out, Value valu
 }
 
 void ReturnedItems::fill(const Reader& reader, const Incomplete& one) {
+  // No client gets the response.  An exception would stop a DeleteRange between its steps.
+  if (call_.is_cancelled()) return;
   if (one.may_be_late && !late_->has_room(one.value_bytes))
     return late_->defer(one.item, one.value_bytes, reader.revision());
   call_.reserve_memory(one.value_bytes);
