@@ -276,7 +276,7 @@ void run_document(Parse&& parse) {
 }
 
 void check_range(const http::RangeSpec& range) {
-  KVS_ASSERT(range.key.size() <= 16 && range.end.size() <= 16);
+  KVS_ASSERT(range.key.size() <= 65536 && range.end.size() <= 65536);
   KVS_ASSERT(!range.is_key() || !range.key.empty());
   KVS_ASSERT((range.kind == KVS_RANGE_UNTIL) == !range.end.empty());
   KVS_ASSERT(range.kind != KVS_RANGE_PREFIX || !range.key.empty());
@@ -296,7 +296,10 @@ void run_txn_document(Bytes input) {
     KVS_ASSERT(txn.else_ops.size() == count("else") && txn.else_ops.size() <= 8);
     for (const http::CompareSpec& compare : txn.compares) check_range(compare.range);
     for (const auto* ops : {&txn.then_ops, &txn.else_ops}) {
-      for (const http::OpSpec& op : *ops) check_range(op.range);
+      for (const http::OpSpec& op : *ops) {
+        check_range(op.range);
+        KVS_ASSERT(!op.type->has_value || op.range.key.size() <= 16);
+      }
     }
   });
 }

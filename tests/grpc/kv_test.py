@@ -7,6 +7,8 @@ import tempfile
 from harness import MIB, REQUIRE_LEADER, Cluster, basic, equal, fails, pb, prefix, wait_for
 from long_keys import LONG_KEYS, fill_long_keys
 
+from routes.api import call, ok
+
 TOO_LARGE = "INVALID_ARGUMENT", "etcdserver: request is too large"
 TOO_MANY_OPERATIONS = "INVALID_ARGUMENT", "etcdserver: too many operations in txn request"
 NO_LEADER = "UNAVAILABLE", "etcdserver: no leader"
@@ -67,10 +69,19 @@ def test_key_size():
 def test_a_key_above_a_lowered_limit_can_be_read_and_deleted():
     stored, absent = b"s" * 5000, b"a" * 5000
     with Cluster(settings={"limits.key_bytes_max": 5000, "auth.allow_plaintext": True}) as (node,):
-        node.kv.Put(key=stored, value=b"v")
+        for key in stored, b"h" * 5000, b"i" * 5000, b"j" * 5000:
+            node.kv.Put(key=key, value=b"v")
         node.stop()
         del node.settings["limits.key_bytes_max"]
         node.restart()
+        first, second, third = (letter * 5000 for letter in "hij")
+        equal(ok(node, "GET", "/kv/" + first)["key"], first)
+        equal(ok(node, "GET", "/kv", start=first + "\0", limit=1)["items"][0]["key"], second)
+        equal(call(node, "PUT", "/kv/" + first, b"w")[1]["error"]["code"], "key_too_large")
+        ok(node, "DELETE", "/kv/" + first)
+        ok(node, "POST", "/txn", {"compares": [{"key": second, "target": "exists"}], "then": [{"op": "delete", "key": second}]})
+        ok(node, "POST", "/batch", {"operations": [{"op": "delete", "key": third}]})
+        equal(node.kv.Range(key=b"h", range_end=b"k").count, 0)
         page = node.kv.Range(key=b"s", range_end=b"t", limit=1)
         equal((page.count, page.more), (1, False))
         equal(node.kv.Range(key=stored + b"\0", range_end=b"t").count, 0)

@@ -14,14 +14,9 @@ std::string decode_path(std::string_view part, const char* subject) {
   throw bad_request(std::string(subject) + " in the path has a malformed % escape");
 }
 
-std::string key_of(const Context& context, const Request& request) {
+std::string key_of(const Request& request) {
   std::string key = decode_path(request.tail, "the key");
   if (key.empty()) throw bad_request("the key in the path is empty");
-  if (key.size() > context.config.max_key_bytes) {
-    throw ApiError(400, "key_too_large",
-                   "the key has " + std::to_string(key.size()) + " bytes, the limit is " +
-                       std::to_string(context.config.max_key_bytes) + " (max_key_bytes)");
-  }
   return key;
 }
 

@@ -13,8 +13,8 @@ using sdk::Reader;
 // Decodes a part of the path. Throws ApiError(400) about `subject`, such as "the key".
 std::string decode_path(std::string_view part, const char* subject);
 
-// Returns the key in the path. Throws ApiError(400) if it is empty, malformed or too long.
-std::string key_of(const Context& context, const Request& request);
+// Returns the key in the path. Throws ApiError(400) if it is empty or malformed.
+std::string key_of(const Request& request);
 
 // Returns the node name in the path. Throws ApiError(400) if it is empty, malformed or not UTF-8.
 std::string node_in_path(const Request& request);

@@ -93,7 +93,7 @@ bool apply_cursor(const std::string& cursor, ListPlan* plan) {
 ListPlan parse_plan(const Context& context, const Params& params, bool lines) {
   ListPlan plan;
   plan.engine = context.engine.table();
-  plan.range = parse_range(context, params);
+  plan.range = parse_range(params);
   plan.range.reverse = params.boolean("reverse", false);
   plan.rest = plan.range;
   plan.keys_only = params.boolean("keys_only", false);

@@ -69,9 +69,9 @@ struct RangeProgress {
   uint64_t deleted = 0, transactions = 0, revision = 0, term = 0;
 };
 
-RangePlan parse_plan(const Context& context, const Params& params) {
+RangePlan parse_plan(const Params& params) {
   RangePlan plan;
-  plan.range = parse_range(context, params);
+  plan.range = parse_range(params);
   const bool all = params.boolean("all", false);
   const bool is_all = plan.range.lower.empty() && !plan.range.upper;
   if (is_all && !all) {
@@ -101,7 +101,7 @@ Task<> handle_delete_range(Context& context, const Request& request, Exchange& e
       throw bad_request(std::string(name) + ": not supported for a range of keys");
     }
   }
-  const RangePlan plan = parse_plan(context, params);
+  const RangePlan plan = parse_plan(params);
   kvs_call call = make_call(context, request, params);
   if (call.deadline_ns == 0) call.deadline_ns = context.host.now_ns() + kRangeDeadlineMs * kNsPerMs;
   std::optional<api::IdempotentRequest> idempotent;

@@ -69,7 +69,7 @@ Response item_response(const GetPlan& plan, const kvs_item& item, std::string* t
 Task<> handle_kv_get(Context& context, const Request& request, Exchange& exchange) {
   const Params params(request.query, {"raw", KVS_HTTP_READ_PARAMS});
   GetPlan plan;
-  plan.key = key_of(context, request);
+  plan.key = key_of(request);
   plan.raw = params.boolean("raw", request.accepts(kOctets));
   plan.if_match = tags_of(request, "If-Match");
   plan.if_none_match = tags_of(request, "If-None-Match");

@@ -157,7 +157,12 @@ Response delete_response(const kvs_result& result, std::string_view key, bool wa
 
 Task<> handle_put(Context& context, const Request& request, Exchange& exchange) {
   const Params params(request.query, {"prev", "ttl", "lease"});
-  const std::string request_id = request_id_of(request), key = key_of(context, request);
+  const std::string request_id = request_id_of(request), key = key_of(request);
+  if (key.size() > context.config.max_key_bytes) {
+    throw ApiError(400, "key_too_large",
+                   "the key has " + std::to_string(key.size()) + " bytes, the limit is " +
+                       std::to_string(context.config.max_key_bytes) + " (max_key_bytes)");
+  }
   api::KeyTxn put = parse_write(KVS_OP_PUT, key, request, params);
   parse_lifetime(params, &put.op());
   kvs_call call = make_call(context, request, params);
@@ -192,7 +197,7 @@ Task<> handle_put(Context& context, const Request& request, Exchange& exchange) 
 
 Task<> handle_delete(Context& context, const Request& request, Exchange& exchange) {
   const Params params(request.query, {"prev"});
-  const std::string request_id = request_id_of(request), key = key_of(context, request);
+  const std::string request_id = request_id_of(request), key = key_of(request);
   api::KeyTxn erase = parse_write(KVS_OP_DELETE, key, request, params);
   kvs_call call = make_call(context, request, params);
   call.request_id = sdk::slice(request_id);

@@ -2,17 +2,10 @@
 
 namespace kvstore::http {
 
-KeyRange parse_range(const Context& context, const Params& params) {
+KeyRange parse_range(const Params& params) {
   const std::string* prefix = params.text("prefix");
   const std::string* start = params.text("start");
   const std::string* end = params.text("end");
-  for (const std::string* key : {prefix, start, end}) {
-    if (key != nullptr && key->size() > context.config.max_key_bytes) {
-      throw ApiError(400, "key_too_large",
-                     "prefix, start and end are limited to " +
-                         std::to_string(context.config.max_key_bytes) + " bytes (max_key_bytes)");
-    }
-  }
   if (prefix != nullptr && (start != nullptr || end != nullptr)) {
     throw bad_request("parameter \"prefix\" cannot be combined with \"start\" and \"end\"");
   }
@@ -39,15 +32,9 @@ Target parse_target(const Context& context, const Params& params) {
     throw bad_request(
         "only one of the parameters \"key\", \"prefix\", and \"start\" with \"end\" can be given");
   }
-  Target target;
-  if (key != nullptr) {
-    if (key->empty()) throw bad_request("parameter \"key\" is empty");
-    target.single = true;
-    target.key = *key;
-    return target;
-  }
-  target.range = parse_range(context, params);
-  return target;
+  if (key == nullptr) return {{}, parse_range(params), /*single=*/false};
+  if (key->empty()) throw bad_request("parameter \"key\" is empty");
+  return {*key, {}, /*single=*/true};
 }
 
 }  // namespace kvstore::http

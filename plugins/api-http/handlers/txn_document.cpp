@@ -14,6 +14,10 @@
 namespace kvstore::http {
 namespace {
 
+// The highest value of limits.key_bytes_max.  Only a put is bound by the current limit, because a
+// stored key may be from a time when that was higher.
+constexpr uint64_t kStoredKeyBytesMax = 64 << 10;
+
 // CONTRIBUTING.md explains how to add an operation.
 constexpr OpType kOpTypes[] = {
     {"put", KVS_OP_PUT, Keys::kOne, /*has_value=*/true, OpType::Output::kModRevision},
@@ -32,16 +36,17 @@ std::optional<std::string> take_base64(FlatObject& object, std::string_view name
 
 // Takes the field `name` as text, or the field "<name>_base64" as base64.
 std::optional<std::string> take_bytes(FlatObject& object, const std::string& name,
-                                      const Config& config) {
+                                      uint64_t bytes_max = kStoredKeyBytesMax) {
   const std::string encoded = name + "_base64";
   if (object.has(name) && object.has(encoded))
     throw object.error(encoded, "cannot be combined with " + name);
   const std::string& field = object.has(encoded) ? encoded : name;
   auto bytes = object.has(encoded) ? take_base64(object, encoded) : object.take_string(name);
-  if (bytes && bytes->size() > config.max_key_bytes) {
+  if (bytes && bytes->size() > bytes_max) {
     ApiError error =
         object.error(field, "has " + std::to_string(bytes->size()) + " bytes, the limit is " +
-                                std::to_string(config.max_key_bytes) + " (max_key_bytes)");
+                                std::to_string(bytes_max) +
+                                (bytes_max == kStoredKeyBytesMax ? "" : " (max_key_bytes)"));
     error.code = "key_too_large";
     throw error;
   }
@@ -59,10 +64,10 @@ RangeSpec bounded(std::optional<std::string> start, std::optional<std::string> e
 }
 
 // Returns nullopt if the object specifies no range.
-std::optional<RangeSpec> take_range(FlatObject& object, const Config& config) {
-  auto prefix = take_bytes(object, "prefix", config);
-  auto start = take_bytes(object, "start", config);
-  auto end = take_bytes(object, "end", config);
+std::optional<RangeSpec> take_range(FlatObject& object) {
+  auto prefix = take_bytes(object, "prefix");
+  auto start = take_bytes(object, "start");
+  auto end = take_bytes(object, "end");
   const auto all = object.take_boolean("all");
   if (all && !*all) throw object.error("all", "must be true, or absent");
   if (prefix && (start || end))
@@ -82,11 +87,11 @@ std::optional<RangeSpec> take_range(FlatObject& object, const Config& config) {
   return range;
 }
 
-RangeSpec take_keys(FlatObject& object, Keys keys, const Config& config) {
+RangeSpec take_keys(FlatObject& object, Keys keys, uint64_t key_bytes_max) {
   std::optional<std::string> key;
-  if (keys != Keys::kRange) key = take_bytes(object, "key", config);
+  if (keys != Keys::kRange) key = take_bytes(object, "key", key_bytes_max);
   std::optional<RangeSpec> range;
-  if (keys != Keys::kOne) range = take_range(object, config);
+  if (keys != Keys::kOne) range = take_range(object);
   if (key && range) throw object.error("key", "cannot be combined with prefix, start, end and all");
   if (range) return *range;
   RangeSpec out;
@@ -177,7 +182,8 @@ const OpType* take_op_type(FlatObject& object, bool ranges) {
 OpSpec take_op(FlatObject& object, bool ranges, const Config& config) {
   OpSpec op;
   op.type = take_op_type(object, ranges);
-  op.range = take_keys(object, ranges ? op.type->keys : Keys::kOne, config);
+  op.range = take_keys(object, ranges ? op.type->keys : Keys::kOne,
+                       op.type->has_value ? config.max_key_bytes : kStoredKeyBytesMax);
   // Not in a batch, where a missing key would fail all operations that share the log entry.
   if (op.type->has_value && ranges) {
     take_flag(object, "keep_value", KVS_OP_KEEP_VALUE, &op.flags);
@@ -237,9 +243,9 @@ void take_exists(FlatObject& object, CompareSpec* compare) {
   compare->op = wanted ? KVS_CMP_GT : KVS_CMP_EQ;
 }
 
-CompareSpec take_compare(FlatObject& object, const Config& config) {
+CompareSpec take_compare(FlatObject& object) {
   CompareSpec compare;
-  compare.range = take_keys(object, Keys::kOneOrRange, config);
+  compare.range = take_keys(object, Keys::kOneOrRange, kStoredKeyBytesMax);
   const auto target = object.take_string("target");
   if (!target) throw object.error("target", "missing");
   compare.op = take_compare_op(object);
@@ -367,7 +373,7 @@ TxnDocument parse_txn_document(std::string_view body, const Config& config) {
       body,
       {{"compares", max,
         [&](FlatObject object) {
-          out.compares.push_back(take_compare(object, config));
+          out.compares.push_back(take_compare(object));
           object.reject_rest("a compare with this target");
         }},
        {"then", max, [&](FlatObject object) { out.then_ops.push_back(txn_op(object, config)); }},

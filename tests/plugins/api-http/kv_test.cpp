@@ -358,7 +358,6 @@ TEST_CASE("bad input never reaches the engine") {
       {"PUT", "/api/v1/kv/a%2", "v", "", "invalid", "escape"},
       {"PUT", "/api/v1/kv/a%zz", "v", "", "invalid", "escape"},
       {"PUT", "/api/v1/kv/" + long_key, "v", "", "key_too_large", "4096"},
-      {"GET", "/api/v1/kv/" + long_key, "", "", "key_too_large", "4096"},
       {"PUT", "/api/v1/kv/k?colour=red", "v", "", "invalid", "colour"},
       {"PUT", "/api/v1/kv/k?prev=maybe", "v", "", "invalid", "prev"},
       {"PUT", "/api/v1/kv/k?prev=1&prev=1", "v", "", "invalid", "prev"},

@@ -132,7 +132,7 @@ TEST_CASE("compares") {
 }
 
 TEST_CASE("every error in a transaction reports its location") {
-  const std::string long_key = R"({"op": "get", "key": "123456789"})";
+  const std::string long_key = R"({"op": "put", "key": "123456789", "text": ""})";
   const std::pair<std::string, std::string> rows[] = {
       {"", "400 invalid: the body is not valid JSON"},
       {"{\"then\": [", "400 invalid: the body is not valid JSON"},
