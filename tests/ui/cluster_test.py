@@ -4,8 +4,10 @@ Method: kills and starts real nodes.  Compares the pages with the API.
 """
 import contextlib
 import json
+import re
 import shutil
 import subprocess
+import threading
 import time
 
 from console import HOSTILE, audit, check_quiet, confirm, console, put, see_links, three_nodes, url_of
@@ -29,9 +31,19 @@ def load(browser, cluster, node):
         put(cluster.leader(), "<b>/busy/1", "v")
         return "<b>/busy/*" in browser.text(("table", "Prefixes"))
 
+    def has_total():
+        leader.pause()
+        resume = threading.Timer(0.3, leader.resume)
+        resume.start()
+        put(node, "slow", "v")
+        resume.join()
+        return re.search(r"B\s+[\d,.]+ ms", browser.text(("table", "Slow requests")))  # follows the size
+
+    leader = cluster.leader()
     browser.click("link", "Sources of load")
     browser.click("button", "Calls")
     browser.wait("the prefix", is_listed)
+    browser.wait("the total of a slow request", has_total)
     audit(browser, "load")
     browser.click("link", "Overview", ("navigation", "Path"))
 

@@ -18,9 +18,10 @@ function rangeOf(row) {
 }
 
 /** @param {Row} row */
-function phasesOf(row) {
-  return Object.entries(t.load.phases).filter(([phase]) => row[`${phase}_ms`] > 0)
+function durationOf(row) {
+  const phases = Object.entries(t.load.phases).filter(([phase]) => row[`${phase}_ms`] > 0)
     .map(([phase, label]) => h("div", `${label} ${milliseconds(row[`${phase}_ms`])}`));
+  return [h("strong", milliseconds(row.total_ms)), ...phases];
 }
 
 /** @returns {Record<string, Column[]>} The columns of each list of a report. */
@@ -44,7 +45,7 @@ function columnsByList() {
     watches: [range, user, address, node,
       [t.load.lag, (row) => number(row.lag_revisions), "number"]],
     slow: [range, operation, user, address, node, [t.size, (row) => size(row.bytes)],
-      [t.load.duration, phasesOf], [t.time, (row) => dateTime(row.time_ms)]],
+      [t.load.duration, durationOf], [t.time, (row) => dateTime(row.time_ms)]],
   };
 }
 
