@@ -123,6 +123,11 @@ TEST_CASE("a leader limits forwarded requests by count and bytes") {
     }
     CHECK(open == 4);
     CHECK(busy == 6);
+    if (!by_bytes) {  // only urgent verbs have a reserve
+      const ControlCallPtr urgent = cluster.control(asker, "lease.keepalive", R"({"id":1})");
+      CHECK(cluster.wait(cluster.control(asker, "lease.list", "{}")) == Code::kBusy);
+      CHECK(cluster.wait(urgent) == Code::kNotFound);
+    }
     for (const WritePtr& write : writes) {
       if (!write->outcome) CHECK(cluster.wait(write) == Code::kOk);
     }
