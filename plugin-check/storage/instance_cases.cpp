@@ -112,6 +112,28 @@ void unknown_extension(Context& c) {
   }
 }
 
+void scrub_cycles_end(Context& c) {
+  constexpr int kStepsMax = 10'000;  // about 20 GiB
+  Instance instance(c, 1);
+  instance.write();
+  const auto* scrub = static_cast<const kvs_scrub*>(instance.extension(KVS_SCRUB_ID));
+  if (scrub == nullptr) return;
+  KIT_REQUIRE(KVS_HAS(scrub, step), "kvs_scrub has no step");
+  Crew crew;
+  crew.repeat([&instance] { instance.write(); });
+  for (int cycles = 0, steps = 0; cycles < 3; ++steps) {
+    KIT_REQUIRE(steps < kStepsMax,
+                "3 cycles of kvs_scrub did not end in " + show(steps) + " steps");
+    const kvs_status status = scrub->step(scrub->ctx, nullptr);
+    if (status != KVS_E_END) expect_ok("kvs_scrub.step", status);
+    if (status == KVS_E_END) ++cycles;
+    if (KVS_HAS(scrub, check_files))
+      expect_call("kvs_scrub.check_files", KVS_OK, scrub->check_files, scrub->ctx);
+  }
+  crew.finish();
+  instance.check();
+}
+
 }  // namespace
 
 void add_instance_cases(Suite& suite) {
@@ -121,6 +143,9 @@ void add_instance_cases(Suite& suite) {
       {"many-instances",
        "64 instances can be open at once, and are created and closed while others are in use.",
        kMust, kStorage, many_instances},
+      {"scrub-cycles-end",
+       "kvs_scrub, if offered, ends its cycles during writes, and changes nothing.", kMust,
+       kStorage, scrub_cycles_end},
       {"stats-are-json", "stats delivers a JSON object.", kMust, kStorage, stats_are_json},
       {"unknown-extension-is-null", "get_extension returns NULL for an unknown id.", kMust,
        kStorage, unknown_extension},

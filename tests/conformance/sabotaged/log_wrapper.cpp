@@ -135,6 +135,14 @@ kvs_status read_log(kvs_log* l, uint64_t first, uint64_t max_count, uint64_t max
   return inner().read(l, first, max_count, max_bytes, sink, ctx, err);
 }
 
+const void* log_extension(kvs_log* l, const char* id) noexcept {
+  static const kvs_scrub endless{sizeof(kvs_scrub), 0, nullptr,
+                                 [](void*, kvs_error*) noexcept -> kvs_status { return KVS_OK; },
+                                 nullptr};
+  if (is("scrub-never-ends") && std::string_view(id) == KVS_SCRUB_ID) return &endless;
+  return inner().get_extension(l, id);
+}
+
 void change_log(kvs_log_api& table) {
   table.open = open_log;
   table.close = close_log;
@@ -142,6 +150,7 @@ void change_log(kvs_log_api& table) {
   table.reset = reset_log;
   table.state = log_state;
   table.read = read_log;
+  table.get_extension = log_extension;
 }
 
 kvs_plugin_manifest make_manifest() {
