@@ -152,33 +152,28 @@ class PendingRead final : public PendingWork {
   sdk::Reader reader_;
 };
 
-// Like run_blocking(), but waits for its turn in the ScanQueue.
-Task<> run_scan(Call& call, const kvs_call& caller, std::function<void()> fn) {
-  struct Scan final : PendingWork {
+// Runs `fn` on the work pool.  With a `scanner`, it waits for that caller's turn in the ScanQueue.
+Task<> run_work(Call& call, const kvs_call* scanner, std::function<void()> fn) {
+  struct Job final : PendingWork {
     using PendingWork::PendingWork;
     void run() noexcept override {
-      ScanQueue& scans = context.scans;  // complete() may destroy this object
+      ScanQueue* const queue = scans;  // complete() may destroy this object
       complete(work);
-      scans.finish();
+      if (queue != nullptr) queue->finish();
     }
     std::function<void()> work;
+    ScanQueue* scans = nullptr;
   } pending(call);
   pending.work = std::move(fn);
-  pending.context.scans.submit(caller, &pending);
+  if (scanner != nullptr) pending.scans = &pending.context.scans;
+  scanner != nullptr ? pending.scans->submit(*scanner, &pending) : pending.submit();
   co_await pending.wait();
 }
 
 }  // namespace
 
 Task<> run_blocking(Call& call, std::function<void()> fn) {
-  struct Blocking final : PendingWork {
-    using PendingWork::PendingWork;
-    void run() noexcept override { complete(work); }
-    std::function<void()> work;
-  } pending(call);
-  pending.work = std::move(fn);
-  pending.submit();
-  co_await pending.wait();
+  return run_work(call, nullptr, std::move(fn));
 }
 
 Task<> read(Call& call, kvs_call caller, kvs_read_options options, OnReader fn, ReadCost cost) {
@@ -241,8 +236,7 @@ Task<> LongRead::step(kvs_call caller, OnReader fn) {
   if (reader_) {
     const auto again = [&] { fn(reader_); };
     try {
-      Task<> task =
-          cost_ == ReadCost::kScan ? run_scan(call_, caller, again) : run_blocking(call_, again);
+      Task<> task = run_work(call_, cost_ == ReadCost::kScan ? &caller : nullptr, again);
       co_await task;
       co_return;
     } catch (const EngineError& error) {
