@@ -19,7 +19,7 @@ constexpr uint64_t kReopenNs = 5'000'000'000;
 class LineSource {
  public:
   LineSource(const sdk::Host& host, ListPlan* plan, uint64_t search_ns)
-      : host_(host), plan_(*plan), search_ns_(search_ns), left_(plan_.limit) {}
+      : host_(host), plan_(*plan), search_ns_(search_ns) {}
 
   bool is_done() const { return ended_ && !value_; }
   bool is_within_line() const { return value_.has_value(); }
@@ -42,26 +42,21 @@ class LineSource {
 
  private:
   void next_items(const Reader& reader, std::string* out) {
-    const uint64_t items = left_ == 0 ? kStreamItems : std::min(kStreamItems, left_);
-    uint64_t delivered = 0;
+    const uint64_t before = count_;
+    const uint64_t items = std::min(kStreamItems, limit_ - count_);
     const auto take = [&](const kvs_item& item) {
-      ++delivered;
+      ++count_;
       last_key_ = sdk::view(item.key);
       return append(item, out);
-    };
-    const auto account = [&] {
-      count_ += delivered;
-      if (left_ != 0) left_ -= delivered;
     };
     try {
       more_ = reader.scan(&plan_.rest, plan_.keys_only, items, kStreamBytes, take);
     } catch (...) {
-      account();  // the delivered items are already in `out`
-      if (delivered != 0) plan_.rest.continue_after(last_key_);
+      // The delivered items are already in `out`.
+      if (count_ != before) plan_.rest.continue_after(last_key_);
       throw;
     }
-    account();
-    ended_ = !more_ || (plan_.limit != 0 && left_ == 0);
+    ended_ = !more_ || count_ == limit_;
   }
 
   // Returns false if the item's value must be streamed before the scan continues.
@@ -91,7 +86,7 @@ class LineSource {
   const sdk::Host host_;
   ListPlan& plan_;
   const uint64_t search_ns_;
-  uint64_t left_;  // items left until the limit; 0: no limit
+  const uint64_t limit_ = plan_.limit != 0 ? plan_.limit : UINT64_MAX;
   uint64_t count_ = 0;
   bool more_ = false;
   bool ended_ = false;
