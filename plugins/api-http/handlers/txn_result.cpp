@@ -8,14 +8,9 @@
 namespace kvstore::http {
 namespace {
 
-void append_budgeted(const kvs_item& item, bool with_value, ValueBudget* budget, std::string* out) {
-  if (!with_value || budget->take(item.value.len)) {
-    append_item(item, with_value, out);
-    return;
-  }
-  kvs_item without = item;
-  without.value = {};
-  append_item(without, true, out);
+void append_budgeted(kvs_item item, bool with_value, ValueBudget* budget, std::string* out) {
+  if (with_value && !budget->try_acquire(item.value.len)) item.value = {};
+  append_item(item, with_value, out);
 }
 
 void append_items(const char* field, const kvs_op_result& result, uint64_t count, bool with_value,
@@ -60,14 +55,6 @@ bool lacks_items(const kvs_result& result) {
 }
 
 }  // namespace
-
-bool ValueBudget::take(uint64_t bytes) {
-  uint64_t left = left_.load(std::memory_order_relaxed);
-  while (bytes <= left) {
-    if (left_.compare_exchange_weak(left, left - bytes, std::memory_order_relaxed)) return true;
-  }
-  return false;
-}
 
 void append_item_field(const char* field, const kvs_item& item, bool with_value,
                        ValueBudget* budget, std::string* out) {
