@@ -121,38 +121,32 @@ api::KeyTxn parse_write(uint32_t kind, std::string_view key, const Request& requ
   return txn;
 }
 
-Response put_response(const kvs_result& result, std::string_view key, bool want_previous) {
+Response write_response(const kvs_result& result, const kvs_op& op) {
   if (result.succeeded == 0) return error_response(api::failed_condition(result));
-  const kvs_item* item = item_at(result, 1);
-  if (item == nullptr) {
+  const kvs_item* put = item_at(result, 1);
+  if (op.kind == KVS_OP_PUT && put == nullptr) {
     throw error_from_status(KVS_E_INTERNAL, "the key was not found after a successful put");
   }
   Response response;
   describe(result, &response);
-  response.headers.add("ETag", etag_of(item->mod_revision));
+  if (put != nullptr) response.headers.add("ETag", etag_of(put->mod_revision));
   std::string& out = response.body;
-  out.reserve(128 + key.size());
+  out.reserve(128 + op.range.key.len);
   out.push_back('{');
-  append_key(key, &out);
+  append_key(sdk::view(op.range.key), &out);
+  if (op.kind == KVS_OP_DELETE)
+    append_number(",\"deleted\":", result.op_count == 0 ? 0 : result.ops[0].count, &out);
   append_number(",\"revision\":", result.revision, &out);
-  append_versions(*item, &out);
-  append_previous(result, want_previous, &out);
+  if (put != nullptr) append_versions(*put, &out);
+  append_previous(result, op.flags != 0, &out);
   out.append("}\n");
   return response;
 }
 
-Response delete_response(const kvs_result& result, std::string_view key, bool want_previous) {
-  if (result.succeeded == 0) return error_response(api::failed_condition(result));
-  Response response;
-  describe(result, &response);
-  std::string& out = response.body;
-  out.push_back('{');
-  append_key(key, &out);
-  append_number(",\"deleted\":", result.op_count == 0 ? 0 : result.ops[0].count, &out);
-  append_number(",\"revision\":", result.revision, &out);
-  append_previous(result, want_previous, &out);
-  out.append("}\n");
-  return response;
+Task<> write_key(Exchange& exchange, const kvs_call& call, api::KeyTxn* txn, Response* out) {
+  return transact(exchange, call, txn->get(), [txn, out](const kvs_result& result) {
+    *out = write_response(result, txn->op());
+  });
 }
 
 Task<> handle_put(Context& context, const Request& request, Exchange& exchange) {
@@ -187,11 +181,7 @@ Task<> handle_put(Context& context, const Request& request, Exchange& exchange) 
   value.attach(&put.op());
 
   Response response;
-  const auto take = [&](const kvs_result& result) {
-    response = put_response(result, key, put.op().flags != 0);
-  };
-  const kvs_txn txn = put.get();
-  co_await transact(exchange, call, txn, std::ref(take));
+  co_await write_key(exchange, call, &put, &response);
   exchange.respond(std::move(response));
 }
 
@@ -202,11 +192,7 @@ Task<> handle_delete(Context& context, const Request& request, Exchange& exchang
   kvs_call call = make_call(context, request, params);
   call.request_id = sdk::slice(request_id);
   Response response;
-  const auto take = [&](const kvs_result& result) {
-    response = delete_response(result, key, erase.op().flags != 0);
-  };
-  const kvs_txn txn = erase.get();
-  co_await transact(exchange, call, txn, std::ref(take));
+  co_await write_key(exchange, call, &erase, &response);
   exchange.respond(std::move(response));
 }
 
@@ -218,12 +204,8 @@ Task<> run_write(Exchange& exchange, kvs_call call, const SeparateWrite& write, 
   if (write.if_absent) key_txn.require_absent();
   call.request_id = sdk::slice(write.request_id);
   call.request_revision = write.request_revision;
-  const auto take = [&](const kvs_result& result) {
-    *out = (is_put ? put_response : delete_response)(result, write.op.range.key, false);
-  };
-  const kvs_txn txn = key_txn.get();
   try {
-    co_await transact(exchange, call, txn, std::ref(take));
+    co_await write_key(exchange, call, &key_txn, out);
   } catch (const EngineError& error) {
     *out = error_response(api::error_of(error));
   }
