@@ -145,6 +145,8 @@ Task<> Exchange::respond_with_page(kvs_call call, kvs_read_options options, bool
     Response built = build(reader);
     room = service_.reserve_bytes(built.body.size(), client);
     response = std::move(built);
+    response.revision = reader.revision();
+    response.term = reader.term();
   };
   Task<> page = api::await_page(
       api::read(*this, call, options, std::ref(list), api::ReadCost::kScan), has_cursor);

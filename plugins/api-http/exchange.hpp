@@ -49,7 +49,7 @@ class Exchange final : public api::Call {
 
   // ---- For handlers
 
-  // Responds with the page that `build` makes on a worker.
+  // Responds with the page that `build` makes on a worker, and the reader's revision and term.
   Task<> respond_with_page(kvs_call call, kvs_read_options options, bool has_cursor,
                            std::function<Response(const sdk::Reader&)> build);
   void respond(Response response);

@@ -27,8 +27,6 @@ Response history_response(const Context& context, const Reader& reader,
   append_number("],\"oldest_revision\":", page.oldest_revision, &out);
   append_page_end(reader.revision(), count,
                   api::make_cursor(context.engine.table(), reader.revision(), page.cursor), &out);
-  response.revision = reader.revision();
-  response.term = reader.term();
   return response;
 }
 

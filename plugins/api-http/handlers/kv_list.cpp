@@ -181,12 +181,8 @@ Task<> handle_kv_list(Context& context, const Request& request, Exchange& exchan
     co_return;
   }
   const auto list = [&](const Reader& reader) {
-    Response response = count_only
-                            ? count_response(context, std::move(plan), reader, deadline_ns, lines)
-                            : page_response(context, std::move(plan), reader, deadline_ns);
-    response.revision = reader.revision();
-    response.term = reader.term();
-    return response;
+    return count_only ? count_response(context, std::move(plan), reader, deadline_ns, lines)
+                      : page_response(context, std::move(plan), reader, deadline_ns);
   };
   Task<> page = exchange.respond_with_page(call, plan.read, has_cursor, std::ref(list));
   co_await page;
