@@ -5,7 +5,7 @@ Method: Chromium and three real nodes.
 import json
 
 from console import audit, confirm, console, put, refused, see_links, stored, three_nodes, url_of
-from harness import equal
+from harness import equal, wait_for
 from harness.api import ok
 from harness.keyspaces import create, encrypted_node
 from harness.programs import client
@@ -66,13 +66,15 @@ def test_the_download_has_all_of_them() -> None:
 
 def test_the_overview_names_a_lost_one():
     with three_nodes() as cluster:
-        create(cluster[0], "events", nodes=["node3"])
+        create(cluster[0], "events", nodes=["node2", "node3"])
         client(cluster[0], "member", "remove", "node3", "--force")
         cluster[2].stop()
         client(cluster[0], "keyspace", "list")
+        wait_for("node2 to report it", lambda: "'events' has no leader" in json.dumps(ok(cluster[0], "GET", "/cluster/status?health=true")))
         with console(url_of(cluster[0])) as browser:
             browser.find("heading", "A keyspace is unavailable")
             browser.see("'events' has lost too many replicas")
+            assert "'events' has no leader" not in browser.text()
             audit(browser, "lost-keyspace")
             client(cluster[0], "keyspace", "delete", "events", "--force")
             browser.find("heading", "The cluster is healthy")

@@ -45,7 +45,14 @@ export function problemsOf(member) {
 const keyspaceProblems = (status, section) => (cluster.keyspaces ?? [])
   .filter((one) => one.status === status)
   .map((one) => ({ node: t.keyspaceNamed(one.name), kind: "keyspaces", message: t.causes[status],
-    section, remedy: one.problem }));
+    name: one.name, section, remedy: one.problem }));
+
+// The remaining replicas of an unavailable keyspace repeat what its own entry says.
+function problemsBeside(down, member) {
+  const isRepeated = (part) => down.some(({ name }) => part === `'${name}' has no leader`);
+  return problemsOf(member).filter(({ kind }) =>
+    kind !== "keyspaces" || !member.health.checks.keyspaces.message.split("; ").every(isRepeated));
+}
 
 // The leader ignores the disk of a member that does not respond.
 const blocksWrites = (member) =>
@@ -60,7 +67,7 @@ export function assess() {
     return { tone: "bad", title: t.nodeOffline(node.node_id), detail, problems: [] };
   }
   const down = keyspaceProblems("unavailable", "kvstorekeyspaceunavailable");
-  const problems = [...down, ...members.flatMap(problemsOf),
+  const problems = [...down, ...members.flatMap((member) => problemsBeside(down, member)),
     ...keyspaceProblems("degraded", "kvstorereplicadown")];
   if (!status.leader) {
     // Without a leader, all members fail the same checks. The status has the reason once.
