@@ -93,7 +93,7 @@ bool apply_cursor(const std::string& cursor, ListPlan* plan) {
 ListPlan parse_plan(const Context& context, const Params& params, bool lines) {
   ListPlan plan;
   plan.engine = context.engine.table();
-  plan.range = parse_range(context, params);
+  plan.range = parse_range(params);
   plan.range.reverse = params.boolean("reverse", false);
   plan.rest = plan.range;
   plan.keys_only = params.boolean("keys_only", false);
@@ -181,12 +181,8 @@ Task<> handle_kv_list(Context& context, const Request& request, Exchange& exchan
     co_return;
   }
   const auto list = [&](const Reader& reader) {
-    Response response = count_only
-                            ? count_response(context, std::move(plan), reader, deadline_ns, lines)
-                            : page_response(context, std::move(plan), reader, deadline_ns);
-    response.revision = reader.revision();
-    response.term = reader.term();
-    return response;
+    return count_only ? count_response(context, std::move(plan), reader, deadline_ns, lines)
+                      : page_response(context, std::move(plan), reader, deadline_ns);
   };
   Task<> page = exchange.respond_with_page(call, plan.read, has_cursor, std::ref(list));
   co_await page;
