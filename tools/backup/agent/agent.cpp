@@ -79,17 +79,13 @@ Result<bool> is_encrypted(Destination& destination, const Catalog& catalog,
   return false;
 }
 
-// An agent with a key may have stored either kind of file first.
-Result<bool> is_encrypted(Destination& destination, const Catalog& catalog) {
-  Result<bool> base = is_encrypted(destination, catalog, catalog.bases);
-  return base && !*base ? is_encrypted(destination, catalog, catalog.changes) : base;
-}
-
-std::string missing_key_text(const std::string& destination, const std::string& cluster) {
-  return fmt::format(
-      "the backups in {}/{} are encrypted: pass --key-file, or use another "
-      "destination for backups without encryption",
-      destination, cluster);
+// INVALID if the files or the other backups in the folder need another key than this agent's.
+Status check_keys(Destination& destination, const Catalog& catalog, const AgentOptions& options) {
+  if (Status s = options.key ? Status() : check_unencrypted(destination, catalog); !s.ok())
+    return s;
+  // Backups that already share the folder must be able to change their key one after the other.
+  const bool is_owner = std::ranges::count(catalog.owners, options.name, &OwnerFile::owner) != 0;
+  return is_owner ? Status() : read_other_owners(destination, catalog, options).status();
 }
 
 // The threads of an active agent.
@@ -354,7 +350,7 @@ void Agent::release_key() {
 
 // At the first start, the cause is probably a wrong setting.
 Failure Agent::fail_to_start(const Status& why) {
-  if (!has_started_) return local_error(why.message());
+  if (!has_started_ || why.code() == Code::kInvalid) return local_error(why.message());
   monitor_.log_failure("read the backups", why.message());
   return std::nullopt;
 }
@@ -400,16 +396,8 @@ Failure Agent::start_writers(const std::string& cluster) {
   const Result<Contents> listed = read_contents_of(*session->destination, cluster);
   if (!listed) return fail_to_start(listed.status());
   Catalog catalog = listed->of(cluster);
-  const Result<bool> needs_key =
-      options_.key ? false : is_encrypted(*session->destination, catalog);
-  if (!needs_key) return fail_to_start(needs_key.status());
-  if (*needs_key) return local_error(missing_key_text(destination_, cluster));
-  // Backups that already share the folder must be able to change their key one after the other.
-  const bool is_owner = std::ranges::count(catalog.owners, options_.name, &OwnerFile::owner) != 0;
-  const Status shared =
-      is_owner ? Status() : read_other_owners(*session->destination, catalog, options_).status();
-  if (shared.code() == Code::kInvalid) return local_error(shared.message());
-  if (!shared.ok()) return fail_to_start(shared);
+  if (Status s = check_keys(*session->destination, catalog, options_); !s.ok())
+    return fail_to_start(s);
   // The history has no revision with the time of such a file.
   std::erase_if(catalog.changes, [](const ChangeFile& file) { return file.has_only_rules(); });
   uint64_t stored = 0;
@@ -489,9 +477,14 @@ std::optional<client::Error> check_encryption(const AgentOptions& options, clien
 }
 
 Status check_unencrypted(Destination& destination, const Catalog& catalog) {
-  const Result<bool> needs_key = is_encrypted(destination, catalog);
-  if (!needs_key) return needs_key.status();
-  return *needs_key ? invalid(missing_key_text(destination.name(), catalog.cluster)) : Status();
+  // An agent with a key may have stored either kind of file first.
+  Result<bool> needs_key = is_encrypted(destination, catalog, catalog.bases);
+  if (needs_key && !*needs_key) needs_key = is_encrypted(destination, catalog, catalog.changes);
+  if (!needs_key || !*needs_key) return needs_key.status();
+  return invalid(
+      fmt::format("the backups in {}/{} are encrypted: pass --key-file, or use another "
+                  "destination for backups without encryption",
+                  destination.name(), catalog.cluster));
 }
 
 std::optional<client::Error> run_agent(const AgentOptions& options, const AgentLog& log,
