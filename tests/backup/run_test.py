@@ -151,6 +151,10 @@ def test_backups_in_one_destination_need_one_key():
         for name in ("first", "second"):
             with Agent(cluster, to, "--name", name, "--key-file", key) as agent:
                 agent.wait_until("the marker", lambda name=name: list(to.glob(f"*/{name}.owner")))
+        with Agent(cluster, to, "--name", "first", "--key-file", key) as holder:
+            holder.wait_log("stored a base")
+            waiting = Agent(cluster, to, "--name", "first", "--keyspace", "default").start()
+            assert waiting.exits_before("standing by") and "are encrypted" in waiting.log(), waiting.log()
         files = sorted(to.glob("*/*"))
         refused = Agent(cluster, to, "--name", "third", "--key-file", other).start()
         equal(refused.wait_exit(), 5)

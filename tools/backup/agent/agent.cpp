@@ -298,11 +298,14 @@ Failure Agent::follow_new_cluster(const client::Error& error) {
 
 // Looks for the holder's base, because the name of a destination depends on the host.
 Failure Agent::check_destination(const HolderStatus& holder, const std::string& cluster) {
-  if (!options_.all_keyspaces || holder.base_time_ms <= holder_base_ms_) return std::nullopt;
-  const auto contents = read_contents(*options_.open_destination());
-  if (!contents) return fail_to_start(contents.status());
-  const std::vector<BaseFile> bases = contents->of(cluster).bases;
-  if (bases.empty() || bases.back().time_ms < holder.base_time_ms) {
+  const bool has_new_base = options_.all_keyspaces && holder.base_time_ms > holder_base_ms_;
+  if (has_started_ && !has_new_base) return std::nullopt;
+  const std::unique_ptr<Destination> destination = options_.open_destination();
+  const auto contents = read_contents(*destination);
+  if (!contents) return has_new_base ? fail_to_start(contents.status()) : std::nullopt;
+  const Catalog catalog = contents->of(cluster);
+  const std::vector<BaseFile>& bases = catalog.bases;
+  if (has_new_base && (bases.empty() || bases.back().time_ms < holder.base_time_ms)) {
     return mirror::refusal(
         fmt::format("another agent writes the backup '{}' from {}, and {} lacks its files: stop "
                     "that agent, or use another --name",
@@ -310,7 +313,9 @@ Failure Agent::check_destination(const HolderStatus& holder, const std::string& 
         kBackedUpElsewhere);
   }
   holder_base_ms_ = holder.base_time_ms;
-  return std::nullopt;
+  // A wrong key must not end the agent only when it is needed.
+  const Status keys = has_started_ ? Status() : check_keys(*destination, catalog, options_);
+  return keys.code() == Code::kInvalid ? fail_to_start(keys) : std::nullopt;
 }
 
 void Agent::stand_by(const client::Item& holder) {
