@@ -165,6 +165,8 @@ def test_backups_in_one_destination_need_one_key():
             marker_before = marker.exists() and marker.read_text()
             with Agent(cluster, to, *flags, "--key-file", other) as agent:
                 agent.wait_until("the new key", lambda m=marker, old=marker_before: m.exists() and m.read_text() != old)
+                agent.wait_until("the status", lambda name=flags[1]: (
+                    (status(cluster[0], name) or {}).get("key_conflict") is (name == "second")))
 
 
 def test_changes_of_users_and_namespaces():

@@ -108,6 +108,8 @@ func (o *operator) describeBackup(ctx context.Context, s *session, backup *api.K
 		status.Set(api.Current, false, "Starting", "waiting for the first base: "+problem)
 	case time.Since(status.Newest.Time) > 2*backup.Spec.Changes.Value()+lagMax:
 		status.Set(api.Current, false, "Behind", "the agent does not store the changes: "+problem)
+	case times.keysDiffer:
+		status.Set(api.Current, false, "KeyConflict", "another backup in the location has another key: give both the same, or set spec.replaces if it has ended")
 	case !times.base.IsZero():
 		// Only a base begins a period.
 		from := &api.BackupSource{Location: backup.Spec.To, ClusterID: status.ClusterID}

@@ -21,13 +21,15 @@ type backupTimes struct {
 	base, newest time.Time
 	firstBase    time.Time // of the first keyspace
 	isActive     bool      // an agent has a base of some keyspace
+	keysDiffer   bool      // from that of another backup in the location
 }
 
 // oldestTimes reads the agents' metrics, because a standby has no status key. An agent of one keyspace calls it "".
 func oldestTimes(ctx context.Context, pods []*corev1.Pod, keyspaces []string) (oldest backupTimes) {
-	all := map[string]backupTimes{}
+	all, keysDiffer := map[string]backupTimes{}, false
 	for _, pod := range pods {
 		for keyspace, gauges := range readGauges(ctx, pod) {
+			keysDiffer = keysDiffer || gauges["kvstore_backup_key_conflict"] != 0
 			base := gauges["kvstore_backup_base_timestamp_seconds"]
 			if gauges["kvstore_backup_active"] != 0 && base != 0 && base > all[keyspace].base.Unix() {
 				all[keyspace] = backupTimes{base: time.Unix(base, 0), newest: time.Unix(max(base, gauges["kvstore_backup_changes_timestamp_seconds"]), 0)}
@@ -40,7 +42,7 @@ func oldestTimes(ctx context.Context, pods []*corev1.Pod, keyspaces []string) (o
 			oldest.keyspace = keyspace
 		}
 	}
-	oldest.firstBase, oldest.isActive = all[keyspaces[0]].base, len(all) > 0
+	oldest.firstBase, oldest.isActive, oldest.keysDiffer = all[keyspaces[0]].base, len(all) > 0, keysDiffer
 	return oldest
 }
 

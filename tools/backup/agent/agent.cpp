@@ -429,6 +429,7 @@ Failure Agent::start_writers(const std::string& cluster) {
 void Agent::stop_writers() {
   monitor_.is_active = false;
   writers_.reset();
+  monitor_.has_key_conflict = false;
 }
 
 Failure Agent::store_remaining() {

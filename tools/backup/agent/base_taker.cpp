@@ -197,9 +197,10 @@ void BaseTaker::record_markers(const Catalog& catalog) {
 
 Status BaseTaker::prune(const Catalog& catalog) {
   const std::optional<Retention>& retention = session_.options.retention;
-  if (!retention) return Status();
   const auto others = read_other_owners(*session_.destination, catalog, session_.options);
-  if (!others) return others.status();
+  if (others || others.status().code() == Code::kInvalid)
+    session_.monitor.has_key_conflict = !others;
+  if (!others || !retention) return others.status();
   for (const Owner& other : *others) {
     if (!reported_owners_.insert(other.name).second) continue;
     session_.monitor.log(
@@ -262,7 +263,8 @@ void BaseTaker::check_catalog() {
     monitor.set_base({});
   }
   const Status pruned = prune(catalog);
-  if (!pruned.ok() && !session_.is_stopped()) monitor.log_failure("prune", pruned.message());
+  if (!pruned.ok() && !session_.is_stopped()) 
+    monitor.log_failure(session_.options.retention ? "prune" : "check the keys", pruned.message());
 }
 
 }  // namespace kvstore::backup

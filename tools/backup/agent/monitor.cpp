@@ -54,6 +54,7 @@ std::string Monitor::status_json(const std::string& destination, const std::stri
       {"base_time_ms", base_time_ms.load()},
       {"base_revision", base_revision.load()},
       {"changes_time_ms", changes_time_ms.load()},
+      {"key_conflict", has_key_conflict.load()},
       {"revision", std::max(stored_revision.load(), base_revision.load())}};
   return status.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
@@ -71,6 +72,7 @@ std::vector<tools::Metric> Monitor::metrics() const {
        "The value of --changes."},
       {"verified_timestamp_seconds", seconds(verified_time_ms.load()),
        "Time of the newest verified base."},
+      {"key_conflict", has_key_conflict, "1 if another backup in the folder has another key."},
       {"gaps_total", gaps, "Gaps in the changes."},
       {"failures_total", failures_, "Failed attempts to read the cluster or to store files."}};
 }
