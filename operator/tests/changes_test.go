@@ -162,6 +162,9 @@ func TestSidecars(t *testing.T) {
 	s.attach("Backup", "kv", "to: {claimName: backups}, claimSize: 1Gi")
 	s.declare("members: 1, config: {history.keep_ms: soon}, podTemplate: {annotations: {" + bed.Sidecar + ": proxy}}")
 	s.reports(api.ActionNeeded, "ConfigRejected.*soon")
+	s.until("the Job has its log", func() bool {
+		return s.kubectl("get", "jobs", `-o=jsonpath={.items[*].metadata.annotations.kvstore\.internal/log}`) != ""
+	})
 	s.change("config: null")
 	load := s.startLoad()
 	s.awaitBackup("kv")

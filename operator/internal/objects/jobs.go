@@ -140,6 +140,7 @@ func EndJob(job *batchv1.Job, pods map[string]*corev1.Pod) *batchv1.Job {
 		outcome, job := Outcome{Succeeded: true, Message: exit.Message}, job.DeepCopy()
 		if exit.ExitCode != 0 {
 			outcome = Outcome{Failed: true, Message: PodProblem(pod)}
+			metav1.SetMetaDataAnnotation(&job.ObjectMeta, api.Group+"/log", exit.Message) // Kubernetes deletes the pod
 		}
 		metav1.SetMetaDataAnnotation(&job.ObjectMeta, outcomeAnnotation, JSON(outcome))
 		if outcome.Succeeded && ptr.Equal(job.Spec.CompletionMode, new(batchv1.IndexedCompletion)) {
