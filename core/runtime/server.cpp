@@ -345,9 +345,11 @@ void Server::Impl::on_disk_use(const DiskUse& use) {
   const uint64_t available = available_bytes(use.free_bytes, needed, reserve);
   const uint64_t missing = wanted - std::min(wanted, available);
   const std::vector<ReplicaRegistry::ReplicaPtr> others = registry.running();
-  std::vector<std::string> folders{"."};
-  for (const ReplicaRegistry::ReplicaPtr& other : others)
-    folders.push_back(layout::kReplicas / std::filesystem::path(other->folder()).filename());
+  const auto folder_of = [](const HostedReplica& other) -> std::string {
+    return layout::kReplicas / std::filesystem::path(other.folder()).filename();
+  };
+  DiskBlame::Replicas folders{{".", true}};
+  for (const auto& other : others) folders[folder_of(*other)] = other->serves();
   blame.update(services.clock.now_ms(), folders, missing, [this](const std::string& folder) {
     return used_bytes_of(layout::path(layout::path(data_dir(), folder), layout::kState));
   });
@@ -356,8 +358,8 @@ void Server::Impl::on_disk_use(const DiskUse& use) {
   };
   const std::vector<uint64_t>& used = use.used_bytes;  // the journal counts as log
   replica.on_disk_use({use.free_bytes, {used[0] + used[2], used[1]}}, pressure_on("."));
-  for (size_t i = 0; i < others.size(); ++i)
-    others[i]->on_disk_use(use.free_bytes, pressure_on(folders[i + 1]));
+  for (const auto& other : others)
+    other->on_disk_use(use.free_bytes, pressure_on(folder_of(*other)));
   if (!stand_in) file_keeper.check(services.clock.now_ms());
   follow_repair(services.clock.now_ms(), /*is_disk_low=*/available < reserve);
 }

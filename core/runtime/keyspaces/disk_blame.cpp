@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <fstream>
 #include <functional>
+#include <vector>
 
 #include <kvstore/sdk/text/json.hpp>
 
@@ -43,12 +44,13 @@ void DiskBlame::save() {
     saved_ = text;
 }
 
-void DiskBlame::update(uint64_t now_ms, const std::vector<std::string>& replicas,
-                       uint64_t missing_bytes, SizeOf size_of) {
+void DiskBlame::update(uint64_t now_ms, const Replicas& replicas, uint64_t missing_bytes,
+                       SizeOf size_of) {
   const bool is_short = missing_bytes != 0;
-  std::erase_if(usage_,
-                [&](const auto& known) { return std::ranges::count(replicas, known.first) == 0; });
-  for (const std::string& replica : replicas) {
+  std::erase_if(usage_, [&](const auto& known) { return !replicas.contains(known.first); });
+  for (const auto& [replica, has_joined] : replicas) {
+    // The copy of a move stays out of the reserve, so only its later growth counts.
+    if (!has_joined && !usage_.contains(replica)) continue;
     const auto [usage, is_new] = usage_.try_emplace(replica);
     if (is_short) continue;  // if its past is unknown, its whole size counts
     if (is_new) usage->second.old_bytes = size_of(replica);
@@ -79,6 +81,7 @@ void DiskBlame::find_causes(uint64_t missing_bytes) {
 }
 
 bool DiskBlame::is_bystander(const std::string& replica) const {
+  if (!usage_.contains(replica)) return true;
   return usage_.size() > 1 && usage_.at(replica).suspicion < kSuspicionMax;
 }
 

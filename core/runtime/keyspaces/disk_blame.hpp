@@ -9,7 +9,6 @@
 #include <cstdint>
 #include <map>
 #include <string>
-#include <vector>
 
 #include "base/function_ref.hpp"
 
@@ -18,13 +17,12 @@ namespace kvstore::node::runtime {
 class DiskBlame {
  public:
   using SizeOf = FunctionRef<uint64_t(const std::string& replica)>;
+  using Replicas = std::map<std::string, bool>;  // true if it has joined its group
 
   // Reads layout::kDiskHints, and keeps it current from now on.
   void open(const std::string& data_dir, uint64_t reserve_bytes);
   // Call it at least once a second.  `missing_bytes` would end the shortage; 0: there is none.
-  void update(uint64_t now_ms, const std::vector<std::string>& replicas, uint64_t missing_bytes,
-              SizeOf size_of);
-  // `replica` must have been in the last update.
+  void update(uint64_t now_ms, const Replicas& replicas, uint64_t missing_bytes, SizeOf size_of);
   bool is_bystander(const std::string& replica) const;
 
  private:
