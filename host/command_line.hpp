@@ -40,6 +40,8 @@ struct CommandLine {
 inline constexpr int kExitUsage = 2;
 // With --detailed-exit-code: the data directory is damaged, so a restart cannot help.
 inline constexpr int kExitDamaged = 3;
+// With --detailed-exit-code: a conversion has failed, and each restart would repeat its copy.
+inline constexpr int kExitNotConverted = 4;
 
 // Reads an environment variable; nullptr when it is not set.
 using Environment = std::function<const char*(const char*)>;

@@ -209,7 +209,10 @@ Status Server::Impl::convert_storage() {
     ballast.release();
     status = keys.update(options.master_keys);
   }
-  if (status.ok()) status = conversion.run();
+  if (status.ok()) {
+    status = conversion.run();
+    attempts->has_failed_conversion = !status.ok() && !is_damaged_store(status);
+  }
   if (!is_damaged_store(status)) return status;
   KVS_LOG(kError, "storage", "cannot convert {}: {}", data_dir(), status.message());
   must_restart = attempts->postpones_conversion = true;

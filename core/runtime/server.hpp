@@ -26,6 +26,8 @@ class Server {
   // Starts the node and begins serving clients. On failure, describes the problem. README.md
   // says which failures leave the directory unchanged.
   Status start();
+  // Returns true if start() has failed while it copied the stores to other plugins.
+  bool has_failed_conversion() const { return attempts_.has_failed_conversion; }
   // Stops the node and starts it again, to restore or repair it. Call it only after
   // on_restart_needed, on the thread of start().
   Status restart();

@@ -315,7 +315,9 @@ int serve(const CommandLine& line, node::runtime::ProcessOptions options, tls::S
   if (Status s = start_server(&server, notifier); !s.ok()) {
     stop_with_timeout(&server);
     const bool was_stopped = s.code() == Code::kCancelled && early_stop->is_requested();
-    return report_error(s.message(), was_stopped ? 0 : exit_code_of(s, line));
+    const bool is_final = line.has_detailed_exit_code && server.has_failed_conversion();
+    const int failure = is_final ? kExitNotConverted : exit_code_of(s, line);
+    return report_error(s.message(), was_stopped ? 0 : failure);
   }
   early_stop.reset();
   record_history(line.config.data_dir, line.config.history);

@@ -7,7 +7,7 @@ import shutil
 import subprocess
 
 from harness.disks import with_small_disks
-from harness import BUILD, MIB, TIMEOUT, Cluster, equal
+from harness import BUILD, MIB, ROOT, TIMEOUT, Cluster, equal
 from journal_test import NAMES, check, files_of, refused_start, with_writes, write_at_once
 from harness.api import ok
 from harness.keyspaces import await_agreement, encrypted_node
@@ -88,7 +88,7 @@ def test_a_refusal_changes_no_file():
 
         [folder], away = node.data_dir.glob("replicas/c.*"), cluster.dir / "away"
         folder.rename(away)
-        refuses("the replica of 'c' is lost")
+        refuses("the replica of 'c' is lost", "--detailed-exit-code")  # it may come back
         away.rename(folder)
         (folder / "log").rename(away)
         (folder / "log").symlink_to(away)
@@ -111,7 +111,8 @@ def test_a_plugin_that_forgets_is_noticed():
         node, written = with_writes(cluster)
         node.kill()
         choose(node, ("storage-sqlite", MEMORY))
-        assert "has not kept an exact copy of the state" in refused_start(node)
+        assert "has not kept an exact copy of the state" in run(node, "--detailed-exit-code", code=4)
+        assert "\nRestartPreventExitStatus=4\n" in (ROOT / "deploy/kvstore-server.service").read_text()
         equal(list(node.data_dir.rglob("converting")), [])
         choose(node, DEFAULTS)
         node.restart()

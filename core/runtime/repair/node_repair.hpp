@@ -16,6 +16,7 @@ struct RepairAttempts {
   uint32_t failures = 0;   // of the replica of `default`, in a row
   bool stands_in = false;  // the next start does not try its files
   bool postpones_conversion = false;
+  bool has_failed_conversion = false;
 };
 
 // Returns why the stores of `default` must not be replaced at this Unix time, or OK.
