@@ -114,14 +114,6 @@ kvs_log_id StateReader::begin() {
   }
 }
 
-void StateReader::end() noexcept {
-  try {
-    end_.run();
-  } catch (const sdk::Error&) {
-    // SQLite ended the transaction itself.
-  }
-}
-
 std::string StateReader::meta() {
   return read_blob(select_meta_);
 }

@@ -42,7 +42,7 @@ class StateReader {
   // Begins a read transaction and returns the applied mark.  Reading the mark pins the snapshot,
   // which a deferred BEGIN alone does not.
   kvs_log_id begin();
-  void end() noexcept;
+  void end() noexcept { end_.run_ignoring_errors(); }
   std::string meta();
   Statement& select_value() { return select_value_; }
   // A cache of prepared statements for iterators.

@@ -78,11 +78,7 @@ class ReadScope {
   ~ReadScope() {
     reader_.select_entries.reset();
     reader_.select_term.reset();
-    try {
-      reader_.end.run();
-    } catch (const sdk::Error&) {
-      // SQLite ended the transaction itself.
-    }
+    reader_.end.run_ignoring_errors();
   }
 
  private:

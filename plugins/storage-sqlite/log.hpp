@@ -49,7 +49,6 @@ class Log {
  private:
   void open_database(bool create);
   void recover();
-  // Returns the term of the base or of an entry, which must exist.
   void store_hard_state(const kvs_hard_state& hard);
   void store_base(const kvs_log_id& base);
   void insert_entries(const kvs_log_write& w);

@@ -26,25 +26,12 @@ class ReaderPool {
     idle_.reserve(idle_max);  // so that returning a reader never allocates
   }
 
-  // Returns its reader to the pool when destroyed.
-  class Lease {
-   public:
-    Lease(ReaderPool& pool, std::unique_ptr<Reader> reader)
-        : pool_(&pool), reader_(std::move(reader)) {}
-    Lease(Lease&& other) noexcept : pool_(other.pool_), reader_(std::move(other.reader_)) {
-      other.pool_ = nullptr;
-    }
-    Lease& operator=(Lease&&) = delete;
-    ~Lease() {
-      if (pool_ != nullptr) pool_->return_reader(std::move(reader_));
-    }
-    Reader* operator->() { return reader_.get(); }
-    Reader& operator*() { return *reader_; }
-
-   private:
-    ReaderPool* pool_;
-    std::unique_ptr<Reader> reader_;
+  struct Return {
+    void operator()(Reader* reader) const { pool->return_reader(std::unique_ptr<Reader>(reader)); }
+    ReaderPool* pool;
   };
+  // Returns its reader to the pool when destroyed.
+  using Lease = std::unique_ptr<Reader, Return>;
 
   // The behavior when `max` readers are in use: throw BUSY, wait, or exceed the limit.
   enum class AtLimit { kFail, kWait, kExceed };
@@ -56,15 +43,14 @@ class ReaderPool {
                                        " reader connections are in use (option readers_max)");
     }
     ++taken_;
-    std::unique_ptr<Reader> reader;
     if (!idle_.empty()) {
-      reader = std::move(idle_.back());
+      Lease lease(idle_.back().release(), Return{this});
       idle_.pop_back();
-      return Lease(*this, std::move(reader));
+      return lease;
     }
     lock.unlock();
     try {
-      return Lease(*this, make_());
+      return Lease(make_().release(), Return{this});
     } catch (...) {
       return_reader(nullptr);
       throw;

@@ -116,6 +116,11 @@ void Statement::run() {
   step();
 }
 
+void Statement::run_ignoring_errors() noexcept {
+  sqlite3_step(stmt_);
+  reset();
+}
+
 void Statement::reset() noexcept {
   sqlite3_reset(stmt_);  // ignore the result: step() has already reported it
 }

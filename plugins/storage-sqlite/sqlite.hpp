@@ -51,6 +51,8 @@ class Statement {
     bind_all(values...);
     run();
   }
+  // Like run(), for a ROLLBACK.  That fails if SQLite has ended the transaction itself.
+  void run_ignoring_errors() noexcept;
   void reset() noexcept;
   uint64_t number(int column) const;
   std::string_view bytes(int column) const;
