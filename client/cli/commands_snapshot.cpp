@@ -49,20 +49,15 @@ Status check_cluster(const Options& options, const SnapshotInput& source,
       invalid("it is of the cluster " + own + ", not of --cluster " + options.cluster));
 }
 
-Status read_keyspace_part(SnapshotInput* source, const std::string& name, const seal::KeyPtr& key,
-                          Progress* progress, SnapshotFileReader* reader) {
-  Status status = source->select(name);
-  if (status.ok()) status = source->read(key, progress, reader);
-  return status.ok() ? reader->check_feature_level() : status;
-}
-
 Status show_all_keyspaces(const Options& options, SnapshotInput* source, const seal::KeyPtr& key,
                           Io& io) {
   KeyspaceReport report;
   for (const backup::ManifestEntry& keyspace : source->manifest()) {
     SnapshotFileReader reader;
     Progress progress(io, "snapshot status");
-    const Status status = read_keyspace_part(source, keyspace.name, key, &progress, &reader);
+    Status status = source->select(keyspace.name);
+    if (status.ok()) status = source->read(key, &progress, &reader);
+    if (status.ok()) status = reader.check_feature_level();
     if (!status.ok()) return in_keyspace(keyspace.name, status);
     if (Status s = check_cluster(options, *source, reader); !s.ok()) return s;
     Json document = document_of(reader);

@@ -496,8 +496,10 @@ Status check_unencrypted(Destination& destination, const Catalog& catalog) {
 std::optional<client::Error> run_agent(const AgentOptions& options, const AgentLog& log,
                                        const AgentWait& wait) {
   Monitor monitor(options, log);
-  const auto metrics =
-      tools::MetricsServer::start(options.metrics_address, [&] { return monitor.metrics_text(); });
+  const auto metrics = tools::MetricsServer::start(options.metrics_address, [&] {
+    const tools::MetricGroup group{{{"name", options.name}}, monitor.metrics()};
+    return tools::render_metrics("kvstore_backup_", {group});
+  });
   if (!metrics) return local_error(metrics.status().message());
   return run_monitored_agent(options, monitor, wait);
 }

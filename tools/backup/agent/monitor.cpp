@@ -77,9 +77,4 @@ std::vector<tools::Metric> Monitor::metrics() const {
       {"failures_total", failures_, "Failed attempts to read the cluster or to store files."}};
 }
 
-std::string Monitor::metrics_text() const {
-  return tools::render_metrics("kvstore_backup_",
-                               {tools::MetricGroup{{{"name", options_.name}}, metrics()}});
-}
-
 }  // namespace kvstore::backup

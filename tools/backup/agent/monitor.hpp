@@ -29,8 +29,6 @@ class Monitor {
   // The value of the status key.
   std::string status_json(const std::string& destination, const std::string& cluster) const;
   std::vector<tools::Metric> metrics() const;
-  // The metrics in the text format of Prometheus.
-  std::string metrics_text() const;
 
   // Times are Unix times.  0 means unknown.
   std::atomic<bool> is_active{false};
