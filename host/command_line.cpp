@@ -85,9 +85,9 @@ constexpr Flag kHoldLevel = {"--hold-feature-level", "KVSTORE_HOLD_FEATURE_LEVEL
                              "upgrade can be rolled back"};
 constexpr Flag kWatchConfig = {"--watch-config", "KVSTORE_WATCH_CONFIG", nullptr, nullptr,
                                "Reload the configuration file whenever it changes"};
-constexpr Flag kDetailedExit = {"--detailed-exit-code", "KVSTORE_DETAILED_EXIT_CODE", nullptr,
-                                nullptr,
-                                "Exit with 3 for a damaged data directory, 4 for a failed conversion"};
+constexpr Flag kDetailedExit = {
+    "--detailed-exit-code", "KVSTORE_DETAILED_EXIT_CODE", nullptr, nullptr,
+    "Exit with 3 for a damaged data directory, 4 for a failed conversion"};
 constexpr Flag kCheckConfig = {"--check-config", "KVSTORE_CHECK_CONFIG", nullptr, nullptr,
                                "Check configuration and plugins, then exit"};
 constexpr Flag kPrintConfig = {"--print-config", "KVSTORE_PRINT_CONFIG", nullptr, nullptr,

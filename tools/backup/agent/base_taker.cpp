@@ -263,7 +263,7 @@ void BaseTaker::check_catalog() {
     monitor.set_base({});
   }
   const Status pruned = prune(catalog);
-  if (!pruned.ok() && !session_.is_stopped()) 
+  if (!pruned.ok() && !session_.is_stopped())
     monitor.log_failure(session_.options.retention ? "prune" : "check the keys", pruned.message());
 }
 

@@ -32,7 +32,7 @@ class Monitor {
 
   // Times are Unix times.  0 means unknown.
   std::atomic<bool> is_active{false};
-  std::atomic<bool> is_failing{false};  // the keyspace cannot be read
+  std::atomic<bool> is_failing{false};        // the keyspace cannot be read
   std::atomic<bool> has_key_conflict{false};  // another backup in the folder has another key
   std::atomic<bool> has_reached_cluster{false};
   std::atomic<uint64_t> base_revision{0}, base_time_ms{0}, base_bytes{0};  // of the newest base
