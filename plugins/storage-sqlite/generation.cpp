@@ -212,35 +212,37 @@ void Generation::sync() {
     writer_->set_full_sync(true);
     writer_->transact([&] { put_meta(put_mark_, kSyncRow, ++syncs_, 0, {}); });
   }
-  // Truncate the write-ahead file early if it takes much of the free disk space.
-  const uint64_t kept_bytes_max = garbage_share_.bytes_max(sdk::free_bytes(path_));
-  checkpoint(shrink(kept_bytes_max) || file_bytes("-wal") > kept_bytes_max);
+  checkpoint(shrink(garbage_share_.bytes_max(sdk::free_bytes(path_))));
 }
 
 // Releases free pages in small steps, so that no write waits long.  Returns true if it did any
 // work.
 bool Generation::shrink(uint64_t kept_bytes_max) {
   for (bool any = false;; any = true) {
+    // Moved pages go to the write-ahead file, so empty it if it takes much of the free disk space.
+    const bool has_room = file_bytes("-wal") <= kept_bytes_max || checkpoint(true);
     std::lock_guard lock(writer_mutex_);
     if (!writer_->shrink(kShrinkPages, kept_bytes_max)) return any;
     measure();
+    if (!has_room) return true;
   }
 }
 
-void Generation::checkpoint(bool empty_file) {
-  if (!empty_file && file_bytes("-wal") < options_.wal_checkpoint_bytes) return;
+// Returns true if it has emptied the write-ahead file.
+bool Generation::checkpoint(bool empty_file) {
+  if (!empty_file && file_bytes("-wal") < options_.wal_checkpoint_bytes) return false;
   std::lock_guard checkpoint_lock(checkpoint_mutex_);
   checkpointer_->checkpoint_passive();
-  if (!empty_file && file_bytes("-wal") < options_.wal_bytes_max) return;
+  if (!empty_file && file_bytes("-wal") < options_.wal_bytes_max) return false;
   // Overlapping views can keep the write-ahead file in use, so block new views briefly.
   struct Pause {
     explicit Pause(StateReaderPool& p) : pool(p) {}
     ~Pause() { pool.resume(); }
     StateReaderPool& pool;
   } pause(*readers_);
-  if (!readers_->pause(kCheckpointWait)) return;
+  if (!readers_->pause(kCheckpointWait)) return false;
   std::lock_guard lock(writer_mutex_);
-  writer_->checkpoint_truncate();
+  return writer_->checkpoint_truncate();
 }
 
 uint64_t Generation::file_bytes(const char* suffix) const {

@@ -85,7 +85,7 @@ class Generation {
   void put_applied(const sdk::Batch& batch);
   void measure();
   bool shrink(uint64_t kept_bytes_max);
-  void checkpoint(bool empty_file);
+  bool checkpoint(bool empty_file);
 
   sdk::GenerationDir dir_;
   const std::string path_;

@@ -5,9 +5,11 @@ Method: real servers with keyspaces and encryption.  tests/releases kills conver
 import json
 import shutil
 import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
 
-from harness.disks import with_small_disks
-from harness import BUILD, MIB, ROOT, TIMEOUT, Cluster, equal
+from harness.disks import small_disk, with_small_disks
+from harness import BUILD, MIB, ROOT, TIMEOUT, Cluster, equal, wait_for
 from journal_test import NAMES, check, files_of, refused_start, with_writes, write_at_once
 from harness.api import ok
 from harness.keyspaces import await_agreement, encrypted_node
@@ -190,3 +192,32 @@ def test_a_copy_that_outgrows_the_disk_is_deleted():
         node.restart()
         assert "the copy needs about" in node.log() and "the copy needs more space" in node.log()
         equal(ok(node, "GET", "/kv/299?raw"), bytes(MIB // 2))
+
+
+def test_sqlite_needs_little_space_to_release_pages():
+    with Cluster(engine="sqlite", settings={"limits.disk_reserve_bytes": 32 * MIB}) as cluster, ThreadPoolExecutor() as pool:
+        node = cluster[0]
+        node.stop()
+        command = node.command
+        node.command = lambda: [*with_small_disks("300m,mode=700", node.data_dir), *command()]
+        node.restart()
+        [database] = small_disk(node).glob("state/*/state.db")
+        for number in range(96):
+            ok(node, "PUT", f"/kv/{number}", bytes(MIB - 1000))
+            if number % 16 == 15:
+                ok(node, "POST", "/admin/snapshot")
+        for number in range(48):  # the later values must move to these pages
+            revision = ok(node, "DELETE", f"/kv/{number}")["revision"]
+        ok(node, "POST", "/admin/snapshot")
+        ok(node, "POST", "/admin/compact", {"revision": revision})
+
+        def has_shrunk():
+            ok(node, "PUT", "/kv/k", "v")
+            ok(node, "POST", "/admin/snapshot")
+            return database.stat().st_size < 80 * MIB
+        shrunk, wal_bytes = pool.submit(wait_for, "a smaller database", has_shrunk), 0
+        while not shrunk.done():
+            wal_bytes = max(wal_bytes, database.with_name("state.db-wal").stat().st_size)
+            time.sleep(0.002)
+        shrunk.result()
+        assert wal_bytes < 20 * MIB, wal_bytes  # its share of the free space, and one step
