@@ -209,7 +209,10 @@ Status Server::Impl::convert_storage() {
     ballast.release();
     status = keys.update(options.master_keys);
   }
-  if (status.ok()) status = conversion.run();
+  if (status.ok()) {
+    status = conversion.run();
+    attempts->has_failed_conversion = !status.ok() && !is_damaged_store(status);
+  }
   if (!is_damaged_store(status)) return status;
   KVS_LOG(kError, "storage", "cannot convert {}: {}", data_dir(), status.message());
   must_restart = attempts->postpones_conversion = true;
@@ -345,9 +348,11 @@ void Server::Impl::on_disk_use(const DiskUse& use) {
   const uint64_t available = available_bytes(use.free_bytes, needed, reserve);
   const uint64_t missing = wanted - std::min(wanted, available);
   const std::vector<ReplicaRegistry::ReplicaPtr> others = registry.running();
-  std::vector<std::string> folders{"."};
-  for (const ReplicaRegistry::ReplicaPtr& other : others)
-    folders.push_back(layout::kReplicas / std::filesystem::path(other->folder()).filename());
+  const auto folder_of = [](const HostedReplica& other) -> std::string {
+    return layout::kReplicas / std::filesystem::path(other.folder()).filename();
+  };
+  DiskBlame::Replicas folders{{".", true}};
+  for (const auto& other : others) folders[folder_of(*other)] = other->serves();
   blame.update(services.clock.now_ms(), folders, missing, [this](const std::string& folder) {
     return used_bytes_of(layout::path(layout::path(data_dir(), folder), layout::kState));
   });
@@ -356,8 +361,8 @@ void Server::Impl::on_disk_use(const DiskUse& use) {
   };
   const std::vector<uint64_t>& used = use.used_bytes;  // the journal counts as log
   replica.on_disk_use({use.free_bytes, {used[0] + used[2], used[1]}}, pressure_on("."));
-  for (size_t i = 0; i < others.size(); ++i)
-    others[i]->on_disk_use(use.free_bytes, pressure_on(folders[i + 1]));
+  for (const auto& other : others)
+    other->on_disk_use(use.free_bytes, pressure_on(folder_of(*other)));
   if (!stand_in) file_keeper.check(services.clock.now_ms());
   follow_repair(services.clock.now_ms(), /*is_disk_low=*/available < reserve);
 }

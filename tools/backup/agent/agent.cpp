@@ -79,17 +79,13 @@ Result<bool> is_encrypted(Destination& destination, const Catalog& catalog,
   return false;
 }
 
-// An agent with a key may have stored either kind of file first.
-Result<bool> is_encrypted(Destination& destination, const Catalog& catalog) {
-  Result<bool> base = is_encrypted(destination, catalog, catalog.bases);
-  return base && !*base ? is_encrypted(destination, catalog, catalog.changes) : base;
-}
-
-std::string missing_key_text(const std::string& destination, const std::string& cluster) {
-  return fmt::format(
-      "the backups in {}/{} are encrypted: pass --key-file, or use another "
-      "destination for backups without encryption",
-      destination, cluster);
+// INVALID if the files or the other backups in the folder need another key than this agent's.
+Status check_keys(Destination& destination, const Catalog& catalog, const AgentOptions& options) {
+  if (Status s = options.key ? Status() : check_unencrypted(destination, catalog); !s.ok())
+    return s;
+  // Backups that already share the folder must be able to change their key one after the other.
+  const bool is_owner = std::ranges::count(catalog.owners, options.name, &OwnerFile::owner) != 0;
+  return is_owner ? Status() : read_other_owners(destination, catalog, options).status();
 }
 
 // The threads of an active agent.
@@ -302,11 +298,14 @@ Failure Agent::follow_new_cluster(const client::Error& error) {
 
 // Looks for the holder's base, because the name of a destination depends on the host.
 Failure Agent::check_destination(const HolderStatus& holder, const std::string& cluster) {
-  if (!options_.all_keyspaces || holder.base_time_ms <= holder_base_ms_) return std::nullopt;
-  const auto contents = read_contents(*options_.open_destination());
-  if (!contents) return fail_to_start(contents.status());
-  const std::vector<BaseFile> bases = contents->of(cluster).bases;
-  if (bases.empty() || bases.back().time_ms < holder.base_time_ms) {
+  const bool has_new_base = options_.all_keyspaces && holder.base_time_ms > holder_base_ms_;
+  if (has_started_ && !has_new_base) return std::nullopt;
+  const std::unique_ptr<Destination> destination = options_.open_destination();
+  const auto contents = read_contents(*destination);
+  if (!contents) return has_new_base ? fail_to_start(contents.status()) : std::nullopt;
+  const Catalog catalog = contents->of(cluster);
+  const std::vector<BaseFile>& bases = catalog.bases;
+  if (has_new_base && (bases.empty() || bases.back().time_ms < holder.base_time_ms)) {
     return mirror::refusal(
         fmt::format("another agent writes the backup '{}' from {}, and {} lacks its files: stop "
                     "that agent, or use another --name",
@@ -314,7 +313,9 @@ Failure Agent::check_destination(const HolderStatus& holder, const std::string& 
         kBackedUpElsewhere);
   }
   holder_base_ms_ = holder.base_time_ms;
-  return std::nullopt;
+  // A wrong key must not end the agent only when it is needed.
+  const Status keys = has_started_ ? Status() : check_keys(*destination, catalog, options_);
+  return keys.code() == Code::kInvalid ? fail_to_start(keys) : std::nullopt;
 }
 
 void Agent::stand_by(const client::Item& holder) {
@@ -354,7 +355,7 @@ void Agent::release_key() {
 
 // At the first start, the cause is probably a wrong setting.
 Failure Agent::fail_to_start(const Status& why) {
-  if (!has_started_) return local_error(why.message());
+  if (!has_started_ || why.code() == Code::kInvalid) return local_error(why.message());
   monitor_.log_failure("read the backups", why.message());
   return std::nullopt;
 }
@@ -400,16 +401,8 @@ Failure Agent::start_writers(const std::string& cluster) {
   const Result<Contents> listed = read_contents_of(*session->destination, cluster);
   if (!listed) return fail_to_start(listed.status());
   Catalog catalog = listed->of(cluster);
-  const Result<bool> needs_key =
-      options_.key ? false : is_encrypted(*session->destination, catalog);
-  if (!needs_key) return fail_to_start(needs_key.status());
-  if (*needs_key) return local_error(missing_key_text(destination_, cluster));
-  // Backups that already share the folder must be able to change their key one after the other.
-  const bool is_owner = std::ranges::count(catalog.owners, options_.name, &OwnerFile::owner) != 0;
-  const Status shared =
-      is_owner ? Status() : read_other_owners(*session->destination, catalog, options_).status();
-  if (shared.code() == Code::kInvalid) return local_error(shared.message());
-  if (!shared.ok()) return fail_to_start(shared);
+  if (Status s = check_keys(*session->destination, catalog, options_); !s.ok())
+    return fail_to_start(s);
   // The history has no revision with the time of such a file.
   std::erase_if(catalog.changes, [](const ChangeFile& file) { return file.has_only_rules(); });
   uint64_t stored = 0;
@@ -436,6 +429,7 @@ Failure Agent::start_writers(const std::string& cluster) {
 void Agent::stop_writers() {
   monitor_.is_active = false;
   writers_.reset();
+  monitor_.has_key_conflict = false;
 }
 
 Failure Agent::store_remaining() {
@@ -489,16 +483,23 @@ std::optional<client::Error> check_encryption(const AgentOptions& options, clien
 }
 
 Status check_unencrypted(Destination& destination, const Catalog& catalog) {
-  const Result<bool> needs_key = is_encrypted(destination, catalog);
-  if (!needs_key) return needs_key.status();
-  return *needs_key ? invalid(missing_key_text(destination.name(), catalog.cluster)) : Status();
+  // An agent with a key may have stored either kind of file first.
+  Result<bool> needs_key = is_encrypted(destination, catalog, catalog.bases);
+  if (needs_key && !*needs_key) needs_key = is_encrypted(destination, catalog, catalog.changes);
+  if (!needs_key || !*needs_key) return needs_key.status();
+  return invalid(
+      fmt::format("the backups in {}/{} are encrypted: pass --key-file, or use another "
+                  "destination for backups without encryption",
+                  destination.name(), catalog.cluster));
 }
 
 std::optional<client::Error> run_agent(const AgentOptions& options, const AgentLog& log,
                                        const AgentWait& wait) {
   Monitor monitor(options, log);
-  const auto metrics =
-      tools::MetricsServer::start(options.metrics_address, [&] { return monitor.metrics_text(); });
+  const auto metrics = tools::MetricsServer::start(options.metrics_address, [&] {
+    const tools::MetricGroup group{{{"name", options.name}}, monitor.metrics()};
+    return tools::render_metrics("kvstore_backup_", {group});
+  });
   if (!metrics) return local_error(metrics.status().message());
   return run_monitored_agent(options, monitor, wait);
 }

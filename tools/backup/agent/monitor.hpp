@@ -29,12 +29,11 @@ class Monitor {
   // The value of the status key.
   std::string status_json(const std::string& destination, const std::string& cluster) const;
   std::vector<tools::Metric> metrics() const;
-  // The metrics in the text format of Prometheus.
-  std::string metrics_text() const;
 
   // Times are Unix times.  0 means unknown.
   std::atomic<bool> is_active{false};
-  std::atomic<bool> is_failing{false};  // the keyspace cannot be read
+  std::atomic<bool> is_failing{false};        // the keyspace cannot be read
+  std::atomic<bool> has_key_conflict{false};  // another backup in the folder has another key
   std::atomic<bool> has_reached_cluster{false};
   std::atomic<uint64_t> base_revision{0}, base_time_ms{0}, base_bytes{0};  // of the newest base
   std::atomic<uint64_t> verified_time_ms{0};  // of the newest verified base
