@@ -155,7 +155,7 @@ int run_keyspace_recover(const Options& options, client::Client& client, Io& io)
   if (!plan) return fail(options, io, plan.error());
   if (options.format == Format::kTable) print_recovery(*plan, io);
   if (plan->survivors.empty()) {
-    io.err << "The old replicas can never come back, even if the restore fails.\n"
+    io.err << "Lost replicas can never come back, even if the restore fails.\n"
               "The keyspace will accept writes, even if it was a standby.\n"
               "It will be open to all clients unless the backup or 'default' has auth on.\n";
   }

@@ -228,7 +228,6 @@ def test_a_backup_replaces_a_useless_survivor():
         create(first, "events")
         fill(first, 2)
         client(first, "--keyspace=events", "snapshot", "save", file)
-        client(first, "snapshot", "restore", file, "--data-dir", host.data_dir, "--as-keyspace=events")
         lose_replicas(host)
         await_loss(first)
         for marker in first.data_dir.glob("replicas/*/state/**/CURRENT"):
@@ -236,6 +235,14 @@ def test_a_backup_replaces_a_useless_survivor():
         recover = ["keyspace", "recover", "events"]
         assert "--restore-on" in client(first, *recover, code=5)
         await_loss(first)
+        [survivor] = first.data_dir.glob("replicas/*")
+        for node in first, host:
+            client(first, "snapshot", "restore", file, "--data-dir", node.data_dir, "--as-keyspace=events")
         assert "force the recovery" in client(first, *recover, "--restore-on", host.name, code=5)
+        os.truncate(first.data_dir / "restores/events/restore.snapshot", file.stat().st_size - 100)
+        assert "cannot be restored" in client(first, *recover, "--restore-on", first.name, "--force", code=5)
+        first.restart()
+        await_loss(first)
+        assert survivor.exists()
         assert "with 2 keys" in client(first, *recover, "--restore-on", host.name, "--force")
-        wait_for("the old files to go", lambda: folders(first) == ["events"])
+        wait_for("the old files to go", lambda: folders(first) == ["events"] and not survivor.exists())

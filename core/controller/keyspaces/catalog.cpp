@@ -30,7 +30,7 @@ enum KeyspaceFlags : uint8_t {
   kIsPinned = 16,
   kHasRulesRevision = 32,
   kHasOrigin = 64,
-  kAllKeyspaceFlags = 127
+  kIgnoresSurvivors = 128
 };
 
 // Returns the oldest format that can hold it.
@@ -64,6 +64,7 @@ void encode_keyspace(const Keyspace& keyspace, Encoder* e) {
                              (keyspace.wanted != 0 ? kHasWanted : 0) |
                              (keyspace.rules_revision != 0 ? kHasRulesRevision : 0) |
                              (!keyspace.origin.empty() ? kHasOrigin : 0) |
+                             (keyspace.ignores_survivors ? kIgnoresSurvivors : 0) |
                              (keyspace.grows ? kGrows : 0) | (keyspace.is_pinned ? kIsPinned : 0)));
   if (keyspace.wanted != 0) e->u8(static_cast<uint8_t>(keyspace.wanted));
   for (const uint64_t number : {quota.version, quota.keys_max, quota.bytes_max}) e->varint(number);
@@ -99,6 +100,7 @@ Keyspace decode_keyspace(Decoder* d) {
   if (founders && Membership::decode(*founders)) keyspace.founders = std::move(*founders);
   const uint8_t flags = d->u8();
   keyspace.is_restored = (flags & kIsRestored) != 0;
+  keyspace.ignores_survivors = (flags & kIgnoresSurvivors) != 0;
   keyspace.grows = (flags & kGrows) != 0;
   keyspace.is_pinned = (flags & kIsPinned) != 0;
   if ((flags & (kHasWanted | kGrows | kIsPinned)) != 0) {
@@ -110,7 +112,7 @@ Keyspace decode_keyspace(Decoder* d) {
   keyspace.quota = {d->varint(), d->varint(), d->varint(), (flags & kStaysEmpty) != 0};
   const uint8_t has_history = d->u8();
   if (has_history == 1) keyspace.history = {d->varint(), d->varint(), d->varint()};
-  if (has_history > 1 || flags > kAllKeyspaceFlags) d->fail();
+  if (has_history > 1) d->fail();
   keyspace.auth_mode = static_cast<kv::auth::Mode>(d->u8());
   keyspace.root_password_hash = d->bytes();
   if ((flags & kHasRulesRevision) != 0 && (keyspace.rules_revision = d->varint()) == 0) d->fail();

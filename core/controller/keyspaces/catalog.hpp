@@ -57,6 +57,8 @@ struct Keyspace {
   // Pairs it with its copies at other sites, and outlasts a recovery: the cluster id with which it
   // was created, wherever that was.  Empty: that is still `cluster`.
   std::string origin;
+  // Its founder starts from a backup although it has a predecessor.  From kv::kWantedReplicasLevel.
+  bool ignores_survivors = false;
 
   // These return null if there is no such replica.
   const ReplicaInfo* find(raft::NodeId replica) const;

@@ -287,8 +287,8 @@ void KeyspaceVerbs::start_recovery(ControlPtr control, const RecoveryRequest& re
     const Keyspace* current = catalog_->find(request.name);
     const Keyspace* old = catalog_->predecessor(request.name);
     const bool restores = !request.backup_node.empty();
-    const bool is_repeated =
-        current != nullptr && found.is_restoring(*current) && restores == (old == nullptr);
+    const bool is_repeated = current != nullptr && found.is_restoring(*current) &&
+                             restores == (old == nullptr || current->ignores_survivors);
     if (is_repeated) {
       const std::string& source = current->find(current->founders.members.front().id)->node_name;
       *response =
@@ -301,6 +301,12 @@ void KeyspaceVerbs::start_recovery(ControlPtr control, const RecoveryRequest& re
     const auto survivors = choose_survivors(request, *catalog_, ctx_.membership(), found);
     if (!survivors) return survivors.status();
     Keyspace& keyspace = **placement->find(request.name);
+    keyspace.ignores_survivors = restores && !survivors->replicas.empty();
+    if (keyspace.ignores_survivors && ctx_.applied().feature_level < kv::kWantedReplicasLevel) {
+      return Status(Code::kConflict,
+                    "an older version would delete the survivors before the backup is restored: "
+                    "finish the upgrade, or delete the keyspace and create it from the backup");
+    }
     if (Status s = restores ? inherit_access(ctx_, &keyspace) : Status(); !s.ok()) return s;
     keyspace.rules_revision = cluster_rules_revision(ctx_);
     // A mirror must not take the new cluster id for another keyspace.

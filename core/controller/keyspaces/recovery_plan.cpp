@@ -69,16 +69,22 @@ std::string damage_risk(const Keyspace& keyspace, const Survey& survey) {
       fmt::join(nodes, " and "));
 }
 
-// A restore keeps no old files, although it can fail.
+// The survivors of a failed recovery stay until the restore has succeeded, because only the start
+// of the backup is checked.
 Result<Survivors> choose_backup(const RecoveryRequest& request, const Keyspace& keyspace,
-                                const std::vector<ReplicaInfo>& survivors,
+                                const std::vector<ReplicaInfo>& survivors, bool has_failed_before,
                                 const Membership& members, const Survey& survey) {
-  if (!survivors.empty()) {
+  if (!survivors.empty() && !has_failed_before) {
     return cannot_recover(
         keyspace,
         fmt::format("has a surviving replica on {}: recover it without a backup. To discard that "
                     "replica, delete the keyspace, and create it from the backup",
                     survivors[0].node_name));
+  }
+  if (!survivors.empty() && !request.force) {
+    return cannot_recover(
+        keyspace,
+        "has kept the survivors of a failed recovery: to replace them, force the recovery");
   }
   const MemberInfo* node = members.find_name(request.backup_node);
   if (node != nullptr && !survey.has_backup(node->id)) {
@@ -93,7 +99,7 @@ Result<Survivors> choose_backup(const RecoveryRequest& request, const Keyspace& 
     return cannot_recover(keyspace, fmt::format("has an unusable backup: {}", *problem));
   if (const std::string risk = damage_risk(keyspace, survey); !risk.empty() && !request.force)
     return cannot_recover(keyspace, risk);
-  return Survivors{{}, request.backup_node};
+  return Survivors{survivors, request.backup_node};
 }
 
 }  // namespace
@@ -108,14 +114,8 @@ Result<Survivors> choose_survivors(const RecoveryRequest& request, const Catalog
   const bool has_failed_before = old != nullptr && survivors.empty();
   if (has_failed_before) survivors = old->replicas;
   std::erase_if(survivors, [&](const ReplicaInfo& r) { return members.find(r.node) == nullptr; });
-  if (!request.backup_node.empty()) {
-    if (has_failed_before && request.force) survivors.clear();
-    if (has_failed_before && !survivors.empty())
-      return cannot_recover(
-          *keyspace,
-          "has kept the survivors of a failed recovery: to delete them, force the recovery");
-    return choose_backup(request, *keyspace, survivors, members, survey);
-  }
+  if (!request.backup_node.empty())
+    return choose_backup(request, *keyspace, survivors, has_failed_before, members, survey);
   if (survivors.empty()) {
     return cannot_recover(
         *keyspace,
@@ -157,6 +157,7 @@ std::string describe_recovery(const Keyspace& keyspace, size_t replicas_before,
       {"name", keyspace.name}, {"from", survivors.source}, {"replicas_before", replicas_before}};
   for (const ReplicaInfo& replica : keyspace.replicas) out["nodes"].push_back(replica.node_name);
   out["survivors"] = nlohmann::ordered_json::array();
+  if (keyspace.ignores_survivors) return text_of(out);  // clients know a restore by the empty list
   for (const ReplicaInfo& replica : survivors.replicas) {
     nlohmann::ordered_json survivor{{"node_id", replica.node_name}};
     if (const ReplicaProgress* progress = survey.progress_of(replica.id)) {

@@ -12,7 +12,7 @@ struct RecoveryRequest {
   std::string name;
   std::string from;  // the node whose replica to copy; empty: the best
   bool force = false;
-  std::string backup_node = {};  // has a backup to start from, because nothing has survived
+  std::string backup_node = {};  // has a backup to start from, because no survivor is usable
 };
 
 struct Survivors {

@@ -302,7 +302,7 @@ Status ReplicaHost::create(const Keyspace& keyspace, raft::NodeId replica) {
   if (status.ok()) status = node_calls_.mark_has_hosted();
   if (!status.ok()) return in_keyspace(keyspace.name, status);
   const Keyspace* predecessor = hosting_->record().catalog->predecessor(keyspace.name);
-  if (predecessor != nullptr && restores(keyspace, replica))
+  if (predecessor != nullptr && !keyspace.ignores_survivors && restores(keyspace, replica))
     return recover(keyspace, replica, *predecessor);
   const std::string staged = layout::restore_folder(data_dir(), keyspace.name);
   const std::string backup = restores(keyspace, replica) ? staged : "";
