@@ -19,7 +19,7 @@ Controller::Controller(Node* node, ClusterOptions options, const wire::ClusterId
       topology_(ctx_, catalog_, group_.peers, std::move(on_topology)),
       formation_(ctx_, options_, group_.peers, group_.dialer, group_.view, new_cluster,
                  std::bind_front(&Node::stop_for, node)),
-      recovery_(node, catalog_, rebuild_, new_cluster) {
+      recovery_(node, catalog_, replicas_, rebuild_, new_cluster) {
   add_verbs();
   refresh_catalog();
 }

@@ -62,13 +62,21 @@ def test_the_best_survivor_and_the_hosts_go_on():
 
 
 def test_the_plan_names_a_keyspace_without_survivors():
-    with Cluster(2) as (survivor, lost):
-        create(survivor, "pair")
-        create(survivor, "single", nodes=[lost.name])
+    with Cluster(3) as (survivor, other, lost):
+        create(survivor, "pair", nodes=[survivor.name, lost.name])
+        for name in "single", "moved":
+            create(survivor, name, nodes=[lost.name])
         lost.kill()
-        await_plan(survivor, lost)
-        said = run_client(survivor, "cluster", "recover", "--lost", lost.name, "--dry-run").stderr
-        assert "no replica of 'single' is left" in said and "pair" not in said, said
+        client(survivor, "keyspace", "list")  # waits for a leader
+        client(survivor, "keyspace", "move", "moved", lost.name, survivor.name)
+        wait_for("the empty target", lambda: "keyspace=moved started" in survivor.log())
+        other.kill()
+        await_plan(survivor, other, lost)
+        for protocol, port in ("http", survivor.http_port), ("grpc", survivor.grpc_port):
+            said = run_client(survivor, "cluster", "recover", "--lost=node2,node3", "--dry-run",
+                              "--protocol", protocol, port=port).stderr
+            assert all(f"no replica of '{name}' is left" in said for name in ("single", "moved")), said
+            assert "pair" not in said, said
 
 
 def test_with_users_and_encryption():

@@ -92,12 +92,21 @@ void ClusterRecovery::recover(ControlPtr control) {
   const std::vector<MemberInfo> members = ctx_.membership().members();
   const uint64_t number = group_.held.hold(std::move(control));
   const auto found = std::make_shared<Positions>();
-  const auto outstanding = std::make_shared<size_t>(members.size());
+  const auto survey = std::make_shared<Survey>();
+  const auto outstanding = std::make_shared<size_t>(members.size() + 1);
+  const auto count_response = [=, this] {
+    if (--*outstanding != 0 || ctx_.failed()) return;
+    if (ControlPtr call = group_.held.take(number))
+      decide(std::move(call), request, *found, *survey);
+  };
+  take_survey(ctx_, replicas_, &group_.forwarder, deadline_ms, [=](const Survey& taken) {
+    *survey = taken;
+    count_response();
+  });
   for (const MemberInfo& member : members) {
-    const auto on_response = [=, this, id = member.id](ControlOutcome&& outcome) {
+    const auto on_response = [=, id = member.id](ControlOutcome&& outcome) {
       if (auto parsed = parse_position(outcome.json)) found->emplace(id, std::move(*parsed));
-      if (--*outstanding != 0 || ctx_.failed()) return;
-      if (ControlPtr call = group_.held.take(number)) decide(std::move(call), request, *found);
+      count_response();
     };
     ControlPtr ask = own_request(Addressee::kMember, kPositionVerb, {}, deadline_ms, on_response);
     if (member.id == ctx_.identity().id) {
@@ -110,7 +119,8 @@ void ClusterRecovery::recover(ControlPtr control) {
 
 // ---- Deciding
 
-void ClusterRecovery::decide(ControlPtr control, const Request& request, const Positions& found) {
+void ClusterRecovery::decide(ControlPtr control, const Request& request, const Positions& found,
+                             const Survey& survey) {
   if (plan_) return control->finish(Code::kOk, {}, plan_->response);  // the call is repeated
   if (std::ranges::any_of(found, [](const auto& one) { return one.second.leads; }))
     return control->fail(not_recovered("the cluster has a leader, and needs no recovery"));
@@ -124,7 +134,7 @@ void ClusterRecovery::decide(ControlPtr control, const Request& request, const P
   if (status.ok()) status = check_lost_members(request, found);
   if (!status.ok()) return control->fail(status);
   Plan plan = make_plan(request, found);
-  plan.response = describe(request, found, plan);
+  plan.response = describe(request, found, survey, plan);
   control->finish(Code::kOk, {}, plan.response);
   if (request.is_dry_run) return;
   KVS_LOG(kWarn, "node", "recovering the cluster without {}", fmt::join(request.lost, ", "));
@@ -252,7 +262,7 @@ ClusterRecovery::Plan ClusterRecovery::make_plan(const Request& request,
 }
 
 std::string ClusterRecovery::describe(const Request& request, const Positions& found,
-                                      const Plan& plan) const {
+                                      const Survey& survey, const Plan& plan) const {
   auth::Document out{{"from", ctx_.identity().name},
                      {"old_cluster_id", cluster_id_text(ctx_.identity().cluster)},
                      {"survivors", auth::Document::array()},
@@ -264,14 +274,24 @@ std::string ClusterRecovery::describe(const Request& request, const Positions& f
     out["survivors"].push_back(
         {{"node_id", member.name}, {"term", last.term.value}, {"index", last.index.value}});
   }
+  // The target of a move has neither data nor a vote at first, and its node may not know of it.
+  const auto is_empty = [&](const ReplicaInfo& replica) {
+    if (survey.progress_of(replica.id) != nullptr)
+      return survey.state_of(replica, ctx_.membership()) != "lost" && !survey.is_survivor(replica);
+    return found.contains(replica.node) &&
+           replica.id.value >= found.at(replica.node).catalog->next_replica;
+  };
+  const auto is_kept = [&](const ReplicaInfo& replica) {
+    return !has_name(request.lost, replica.node_name) && !is_empty(replica) &&
+           survey.state_of(replica, ctx_.membership()) != "lost";
+  };
   for (const Keyspace& keyspace : plan.catalog->keyspaces) {
-    const auto kept = std::ranges::count_if(keyspace.replicas, [&](const ReplicaInfo& replica) {
-      return ctx_.membership().find(replica.node) != nullptr &&
-             !has_name(request.lost, replica.node_name);
-    });
-    if (std::cmp_less_equal(2 * kept, keyspace.replicas.size()))
+    const auto kept = std::ranges::count_if(keyspace.replicas, is_kept);
+    if (2 * kept <=
+        std::ssize(keyspace.replicas) - std::ranges::count_if(keyspace.replicas, is_empty))
       out["without_quorum"].push_back(keyspace.name);
-    if (kept == 0 && plan.catalog->predecessor(keyspace.name) == nullptr)
+    const Keyspace* old = plan.catalog->predecessor(keyspace.name);
+    if (kept == 0 && (old == nullptr || std::ranges::none_of(old->replicas, is_kept)))
       out["without_replicas"].push_back(keyspace.name);
   }
   return text_of(out);

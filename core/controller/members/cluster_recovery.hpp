@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "controller/keyspaces/applied_catalog.hpp"
+#include "controller/keyspaces/keyspace_survey.hpp"
 #include "controller/members/member_rebuild.hpp"
 #include "kv/apply/renewal.hpp"
 #include "node/node.hpp"
@@ -23,9 +24,9 @@ inline constexpr const char* kRefoundVerb = "cluster.refound";
 class ClusterRecovery {
  public:
   // `random` becomes a part of the new cluster id.
-  ClusterRecovery(Node* node, const AppliedCatalog& catalog, const MemberRebuild& rebuild,
-                  const wire::ClusterId& random)
-      : node_(*node), catalog_(catalog), rebuild_(rebuild), random_(random) {}
+  ClusterRecovery(Node* node, const AppliedCatalog& catalog, const LocalReplicas& replicas,
+                  const MemberRebuild& rebuild, const wire::ClusterId& random)
+      : node_(*node), catalog_(catalog), replicas_(replicas), rebuild_(rebuild), random_(random) {}
 
   // The verbs cluster.recover and kRefoundVerb.
   void recover(ControlPtr control);
@@ -58,13 +59,15 @@ class ClusterRecovery {
   };
 
   static std::optional<Position> parse_position(const std::string& response);
-  void decide(ControlPtr control, const Request& request, const Positions& found);
+  void decide(ControlPtr control, const Request& request, const Positions& found,
+              const Survey& survey);
   raft::NodeId best_survivor(const Positions& found) const;
   Status check_quorum_is_lost(const Request& request, const Positions& found) const;
   Status check_lost_members(const Request& request, const Positions& found) const;
   std::vector<std::string> damaged_members(const Positions& found) const;
   Plan make_plan(const Request& request, const Positions& found) const;
-  std::string describe(const Request& request, const Positions& found, const Plan& plan) const;
+  std::string describe(const Request& request, const Positions& found, const Survey& survey,
+                       const Plan& plan) const;
   void commit_whole_log(const Plan& plan);
   void renew(const Plan& plan);
   void adopt_recovered_id();
@@ -73,6 +76,7 @@ class ClusterRecovery {
   const Node::Parts group_ = node_.parts();
   Context& ctx_ = group_.ctx;
   const AppliedCatalog& catalog_;
+  const LocalReplicas& replicas_;
   const MemberRebuild& rebuild_;
   const wire::ClusterId random_;
 
