@@ -277,14 +277,27 @@ Status put_lineage(plugin::Restore* restore, const RestoreFile& file, const Save
   return put_pairs(restore, {&pair, 1});
 }
 
+// How much of a waiting restore to check.  Each includes the ones before it.
+enum class Depth : uint8_t { kHeader, kPlan, kContent };
+
+// Fills `file` from the files in `folder`.  It must already have the key.
+Status read_restore(const std::string& folder, Depth depth, RestoreFile* file) {
+  file->path = layout::path(folder, layout::kRestoreSnapshot);
+  wire::SnapshotFileReader reader;
+  if (Status s = read_file(*file, depth == Depth::kContent, &reader); !s.ok()) return s;
+  file->header = *reader.header();
+  file->fingerprint = reader.fingerprint();
+  if (depth == Depth::kHeader) return Status();
+  if (Status s = reader.check_feature_level(); !s.ok()) return with_path(file->path, s);
+  return read_plan(folder, file);
+}
+
 Result<wire::SnapshotFileHeader> read_restore_header(const std::string& folder,
                                                      const seal::KeyPtr& key) {
   RestoreFile file;
-  file.path = layout::path(folder, layout::kRestoreSnapshot);
   file.key = key;
-  wire::SnapshotFileReader reader;
-  if (Status s = read_file(file, /*whole=*/false, &reader); !s.ok()) return s;
-  return *reader.header();
+  if (Status s = read_restore(folder, Depth::kHeader, &file); !s.ok()) return s;
+  return file.header;
 }
 
 Result<wire::SnapshotFileHeader> read_restore_header(const ProcessOptions& options) {
@@ -376,14 +389,8 @@ Status check_may_join(const ProcessOptions& options, const wire::ClusterId& clus
 
 Status check_header_and_plan(const std::string& folder, const seal::KeyPtr& key) {
   RestoreFile file;
-  file.path = layout::path(folder, layout::kRestoreSnapshot);
   file.key = key;
-  wire::SnapshotFileReader reader;
-  if (Status s = read_file(file, /*whole=*/false, &reader); !s.ok()) return s;
-  if (Status s = reader.check_feature_level(); !s.ok()) return with_path(file.path, s);
-  file.header = *reader.header();
-  file.fingerprint = reader.fingerprint();
-  return read_plan(folder, &file);
+  return read_restore(folder, Depth::kPlan, &file);
 }
 
 Status check_may_decrypt(const std::string& folder, const seal::KeyPtr& key) {
@@ -430,13 +437,11 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
   RestoreFile found;
   found.key = std::move(key);
   found.may_continue = std::move(may_continue);
-  found.path = layout::path(data_dir, layout::kRestoreSnapshot);
   const bool has_voters = known != nullptr && is_present(data_dir, layout::kRestoreVoters);
   const bool creates = has_voters ? !known->restored_file : known == nullptr && bootstrap;
-  wire::SnapshotFileReader reader;
-  const Status read = read_file(found, /*whole=*/creates, &reader);
+  const Status read = read_restore(data_dir, creates ? Depth::kContent : Depth::kHeader, &found);
   if (!creates && known != nullptr) {
-    const bool used = read.ok() && known->restored_file == reader.fingerprint();
+    const bool used = read.ok() && known->restored_file == found.fingerprint;
     if (!used) {
       return Status(Code::kInvalid,
                     fmt::format("{} is waiting to be restored, but {} already belongs to a "
@@ -454,10 +459,6 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
                               found.path));
   }
   if (!read.ok()) return read;
-  if (Status s = reader.check_feature_level(); !s.ok()) return with_path(found.path, s);
-  found.header = *reader.header();
-  found.fingerprint = reader.fingerprint();
-  if (Status s = read_plan(data_dir, &found); !s.ok()) return s;
   if (Status s = has_voters ? read_voters(data_dir, &found) : Status(); !s.ok()) return s;
   return std::optional<RestoreFile>(std::move(found));
 }
