@@ -51,15 +51,6 @@ void print_cluster_recovery(const client::ClusterRecovery& plan, const std::stri
   io.out.flush();
 }
 
-void warn_of_total_losses(const client::ClusterRecovery& plan, Io& io) {
-  Json document = sdk::parse_json<Json>(plan.json);
-  for (const Json& name : document["without_replicas"]) {
-    if (!name.is_string()) continue;
-    io.err << "warning: no replica of '" << escape(name.get<std::string>())
-           << "' is left: its keys are lost, unless you have a backup or an old disk\n";
-  }
-}
-
 // Waits until all survivors have their new state.  Returns the new cluster id.
 client::Result<std::string> await_cluster(const Options& options, Io& io,
                                           const client::ClusterRecovery& plan) {
@@ -99,7 +90,10 @@ int run_cluster_recover(const Options& options, client::Client& client, Io& io) 
   if (!plan) return fail(options, io, plan.error());
   const std::string names = fmt::format("{}", fmt::join(lost, ", "));
   if (options.format == Format::kTable) print_cluster_recovery(*plan, names, io);
-  warn_of_total_losses(*plan, io);
+  for (const std::string& name : plan->without_replicas) {
+    io.err << "warning: no replica of '" << escape(name)
+           << "' is left: its keys are lost, unless you have a backup or an old disk\n";
+  }
   if (options.dry_run) return end_dry_run(options, io, plan->json);
   const auto cluster_id = await_cluster(options, io, *plan);
   if (!cluster_id) return fail(options, io, cluster_id.error());

@@ -188,9 +188,12 @@ Result<ClusterRecovery> Client::recover_cluster(const ClusterRecoveryOptions& op
       {{"lost", options.lost}, {"force", options.force}, {"dry_run", options.dry_run}});
   const Result<Json> document = document_with("survivors", response);
   if (!document) return document.error();
-  return ClusterRecovery{get_string(*document, "from"), survivors_in(*document),
+  return ClusterRecovery{get_string(*document, "from"),
+                         survivors_in(*document),
                          names_in(*document, "without_quorum"),
-                         get_string(*document, "old_cluster_id"), response->http.body};
+                         get_string(*document, "old_cluster_id"),
+                         response->http.body,
+                         names_in(*document, "without_replicas")};
 }
 
 Result<Rebuild> Client::rebuild_member(const std::string& name, const RebuildOptions& options) {

@@ -177,15 +177,6 @@ Status ClusterRecovery::check_quorum_is_lost(const Request& request, const Posit
       "for each other keyspace");
 }
 
-std::vector<std::string> ClusterRecovery::damaged_members(const Positions& found) const {
-  std::vector<std::string> names;
-  for (const MemberInfo& member : ctx_.membership().members()) {
-    if (!found.contains(member.id) && rebuild_.awaits_repair(member.id))
-      names.push_back(member.name);
-  }
-  return names;
-}
-
 // No node can tell a lost member from one that is cut off, so the caller must name them.
 Status ClusterRecovery::check_lost_members(const Request& request, const Positions& found) const {
   for (const std::string& name : request.lost) {
@@ -195,20 +186,17 @@ Status ClusterRecovery::check_lost_members(const Request& request, const Positio
     if (found.contains(member->id) || std::ranges::any_of(found, reaches))
       return not_recovered(fmt::format("'{}' is not lost: a survivor is connected to it", name));
   }
-  std::vector<std::string> damaged = damaged_members(found);
-  std::erase_if(damaged, std::bind_front(has_name, request.lost));
+  std::vector<std::string> damaged, voters, others;
+  for (const MemberInfo& member : ctx_.membership().members()) {
+    if (found.contains(member.id) || has_name(request.lost, member.name)) continue;
+    auto& intact = ctx_.raft().configuration().is_voter(member.id) ? voters : others;
+    (rebuild_.awaits_repair(member.id) ? damaged : intact).push_back(member.name);
+  }
   if (!damaged.empty() && !request.force) {
     return not_recovered(fmt::format(
         "these nodes are damaged, and may have newer writes: {}. Salvage them to keep those, and "
         "then name them as lost. They rejoin, and keep their old files",
         fmt::join(damaged, ",")));
-  }
-  std::vector<std::string> voters, others;
-  for (const MemberInfo& member : ctx_.membership().members()) {
-    if (found.contains(member.id) || has_name(request.lost, member.name) ||
-        has_name(damaged, member.name))
-      continue;
-    (ctx_.raft().configuration().is_voter(member.id) ? voters : others).push_back(member.name);
   }
   if (!voters.empty()) {
     return not_recovered(fmt::format("these voters do not respond, and may have newer writes: {}. "

@@ -64,7 +64,6 @@ class ClusterRecovery {
   raft::NodeId best_survivor(const Positions& found) const;
   Status check_quorum_is_lost(const Request& request, const Positions& found) const;
   Status check_lost_members(const Request& request, const Positions& found) const;
-  std::vector<std::string> damaged_members(const Positions& found) const;
   Plan make_plan(const Request& request, const Positions& found) const;
   std::string describe(const Request& request, const Positions& found, const Survey& survey,
                        const Plan& plan) const;

@@ -102,6 +102,7 @@ struct ClusterRecovery {
   std::vector<std::string> without_quorum;  // the keyspaces that need a recovery of their own
   std::string old_cluster_id;               // the recovery has ended when the cluster has another
   std::string json;
+  std::vector<std::string> without_replicas{};  // those of `without_quorum` that have no data left
 };
 
 struct RebuildOptions {
