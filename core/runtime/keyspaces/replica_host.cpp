@@ -298,9 +298,13 @@ Status ReplicaHost::save(const HostingRecord& record) {
 }
 
 Status ReplicaHost::create(const Keyspace& keyspace, raft::NodeId replica) {
+  const ReplicaOptions options = options_for(keyspace, replica);  // destroy() needs the folder
   Status status = make_room();
   if (status.ok()) status = node_calls_.mark_has_hosted();
   if (!status.ok()) return in_keyspace(keyspace.name, status);
+  // A restore takes long, and only the APIs can cancel it.
+  if (is_starting_ && restores(keyspace, replica))
+    return {Code::kCancelled, "the node is starting"};
   const Keyspace* predecessor = hosting_->record().catalog->predecessor(keyspace.name);
   if (predecessor != nullptr && !keyspace.ignores_survivors && restores(keyspace, replica))
     return recover(keyspace, replica, *predecessor);
@@ -311,9 +315,6 @@ Status ReplicaHost::create(const Keyspace& keyspace, raft::NodeId replica) {
             "{} is not used: to restore it, delete the keyspace and create it with --restore-on {}",
             staged, options_.name);
   }
-  const ReplicaOptions options = options_for(keyspace, replica);
-  // A restore takes long, and only the APIs can cancel it.
-  if (is_starting_ && !backup.empty()) return {Code::kCancelled, "the node is starting"};
   status = create_stores(options, *keys_, keyspace, replica,
                          {backup, options_.master_keys.restore_key,
                           std::bind_front(&ReplicaHost::may_restore, this, replica, backup)});
@@ -327,9 +328,7 @@ Status ReplicaHost::recover(const Keyspace& keyspace, raft::NodeId replica,
   const ReplicaOptions options = options_for(keyspace, replica);
   const ReplicaInfo* own = predecessor.staying_on(keyspace.find(replica)->node_name);
   if (own == nullptr) return corrupt("the catalog of keyspaces lacks the survivor of a recovery");
-  const raft::NodeId source = own->id;
-  if (is_starting_) return {Code::kCancelled, "the node is starting"};
-  if (closing_.contains(source)) {
+  if (closing_.contains(own->id)) {
     lacks_room_ = true;
     return in_keyspace(
         keyspace.name,
@@ -337,7 +336,7 @@ Status ReplicaHost::recover(const Keyspace& keyspace, raft::NodeId replica,
   }
   // The remains of an interrupted copy would take its space.
   if (Status s = remove_folder(options.data_dir); !s.ok()) return s;
-  Status status = copy_survivor(predecessor, source, keyspace, replica);
+  Status status = copy_survivor(predecessor, own->id, keyspace, replica);
   if (status.ok() || status.code() == Code::kCancelled) return status;
   failed_restores_[replica] = status.message();
   const Status removed = remove_folder(options.data_dir);

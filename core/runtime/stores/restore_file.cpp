@@ -53,9 +53,9 @@ Status with_path(const RestoreFile& file, const Status& why) {
   return file.source ? why : with_path(file.path, why);
 }
 
-// Passes the plaintext of a file to `sink`, until the file ends or is_done() returns true.
-Status read_plaintext(const std::string& path, const seal::KeyPtr& key, seal::FileReader::Sink sink,
-                      FunctionRef<bool()> is_done) {
+// Passes the plaintext of a file to `sink`, until the file ends or the sink fails.
+Status read_plaintext(const std::string& path, const seal::KeyPtr& key,
+                      seal::FileReader::Sink sink) {
   const sdk::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   if (file.get() < 0) return io_error("cannot read", path);
   seal::FileReader decrypter(key, "encryption.restore_key");
@@ -66,7 +66,7 @@ Status read_plaintext(const std::string& path, const seal::KeyPtr& key, seal::Fi
     return fed;
   };
   std::string piece(kPieceBytes, '\0');
-  while (!is_done()) {
+  while (true) {
     const ssize_t n = ::read(file.get(), piece.data(), piece.size());
     if (n < 0 && errno == EINTR) continue;
     if (n < 0) return io_error("cannot read", path);
@@ -77,19 +77,18 @@ Status read_plaintext(const std::string& path, const seal::KeyPtr& key, seal::Fi
     }
     if (!taken.ok() || n == 0) return with_path(path, taken);
   }
-  return Status();
 }
 
 // Feeds the whole file to the reader, or only the header if `whole` is false.
 Status read_file(const RestoreFile& file, bool whole, wire::SnapshotFileReader* reader) {
-  const auto has_enough = [&] { return !whole && reader->header() != nullptr; };
   const auto feed = [&](Bytes plaintext) {
-    if (Status s = file.may_continue(); !s.ok()) return s;
-    return reader->feed(plaintext);
+    Status fed = file.may_continue();
+    if (fed.ok()) fed = reader->feed(plaintext);
+    return fed.ok() && !whole && reader->header() != nullptr ? Status(Code::kEnd, "") : fed;
   };
-  const Status read =
-      file.source ? file.source(feed) : read_plaintext(file.path, file.key, feed, has_enough);
-  return read.ok() && !has_enough() ? with_path(file, reader->finish()) : read;
+  const Status read = file.source ? file.source(feed) : read_plaintext(file.path, file.key, feed);
+  if (read.code() == Code::kEnd && !whole) return Status();
+  return read.ok() ? with_path(file, reader->finish()) : read;
 }
 
 // Returns the names of all files of a restore.
@@ -179,8 +178,7 @@ Status replay_changes(const RestoreFile& file, plugin::StateStore* state) {
     if (Status s = file.may_continue(); !s.ok()) return s;
     return reader.feed(plaintext);
   };
-  if (Status s = read_plaintext(changes.path, file.key, feed, [] { return false; }); !s.ok())
-    return s;
+  if (Status s = read_plaintext(changes.path, file.key, feed); !s.ok()) return s;
   const Status finished = reader.checksum() == changes.checksum ? replayer->finish(file.revision)
                                                                 : corrupt("wrong checksum");
   return finished.ok() ? state->sync().status() : with_path(changes.path, finished);
@@ -280,7 +278,7 @@ Status put_lineage(plugin::Restore* restore, const RestoreFile& file, const Save
 // How much of a waiting restore to check.  Each includes the ones before it.
 enum class Depth : uint8_t { kHeader, kPlan, kContent };
 
-// Fills `file` from the files in `folder`.  It must already have the key.
+// Fills `file` from its source, or from the files in `folder`.  It must already have the key.
 Status read_restore(const std::string& folder, Depth depth, RestoreFile* file) {
   file->path = layout::path(folder, layout::kRestoreSnapshot);
   wire::SnapshotFileReader reader;
@@ -465,20 +463,13 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
 
 Result<RestoreFile> open_restore_source(std::string name, SnapshotSource source,
                                         RestoreCheck may_continue) {
-  wire::SnapshotFileReader reader;
-  Status read = source([&reader](Bytes piece) {
-    Status fed = reader.feed(piece);
-    return fed.ok() && reader.header() != nullptr ? Status(Code::kEnd, "") : fed;
-  });
-  if (read.code() != Code::kEnd) return read.ok() ? corrupt(name + " is empty") : read;
   RestoreFile file;
-  file.path = std::move(name);
-  file.header = *reader.header();
-  file.fingerprint = reader.fingerprint();
-  // The source has written its header just now.
-  file.revision = kv::recovered_revision(file.header.revision, file.header.created_ms);
   file.may_continue = std::move(may_continue);
   file.source = std::move(source);
+  if (Status s = read_restore(name, Depth::kHeader, &file); !s.ok()) return s;
+  file.path = std::move(name);
+  // The source has written its header just now.
+  file.revision = kv::recovered_revision(file.header.revision, file.header.created_ms);
   return file;
 }
 
