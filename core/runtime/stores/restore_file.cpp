@@ -53,9 +53,9 @@ Status with_path(const RestoreFile& file, const Status& why) {
   return file.source ? why : with_path(file.path, why);
 }
 
-// Passes the plaintext of a file to `sink`, until the file ends or is_done() returns true.
-Status read_plaintext(const std::string& path, const seal::KeyPtr& key, seal::FileReader::Sink sink,
-                      FunctionRef<bool()> is_done) {
+// Passes the plaintext of a file to `sink`, until the file ends or the sink fails.
+Status read_plaintext(const std::string& path, const seal::KeyPtr& key,
+                      seal::FileReader::Sink sink) {
   const sdk::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   if (file.get() < 0) return io_error("cannot read", path);
   seal::FileReader decrypter(key, "encryption.restore_key");
@@ -66,7 +66,7 @@ Status read_plaintext(const std::string& path, const seal::KeyPtr& key, seal::Fi
     return fed;
   };
   std::string piece(kPieceBytes, '\0');
-  while (!is_done()) {
+  while (true) {
     const ssize_t n = ::read(file.get(), piece.data(), piece.size());
     if (n < 0 && errno == EINTR) continue;
     if (n < 0) return io_error("cannot read", path);
@@ -77,19 +77,18 @@ Status read_plaintext(const std::string& path, const seal::KeyPtr& key, seal::Fi
     }
     if (!taken.ok() || n == 0) return with_path(path, taken);
   }
-  return Status();
 }
 
 // Feeds the whole file to the reader, or only the header if `whole` is false.
 Status read_file(const RestoreFile& file, bool whole, wire::SnapshotFileReader* reader) {
-  const auto has_enough = [&] { return !whole && reader->header() != nullptr; };
   const auto feed = [&](Bytes plaintext) {
-    if (Status s = file.may_continue(); !s.ok()) return s;
-    return reader->feed(plaintext);
+    Status fed = file.may_continue();
+    if (fed.ok()) fed = reader->feed(plaintext);
+    return fed.ok() && !whole && reader->header() != nullptr ? Status(Code::kEnd, "") : fed;
   };
-  const Status read =
-      file.source ? file.source(feed) : read_plaintext(file.path, file.key, feed, has_enough);
-  return read.ok() && !has_enough() ? with_path(file, reader->finish()) : read;
+  const Status read = file.source ? file.source(feed) : read_plaintext(file.path, file.key, feed);
+  if (read.code() == Code::kEnd && !whole) return Status();
+  return read.ok() ? with_path(file, reader->finish()) : read;
 }
 
 // Returns the names of all files of a restore.
@@ -179,8 +178,7 @@ Status replay_changes(const RestoreFile& file, plugin::StateStore* state) {
     if (Status s = file.may_continue(); !s.ok()) return s;
     return reader.feed(plaintext);
   };
-  if (Status s = read_plaintext(changes.path, file.key, feed, [] { return false; }); !s.ok())
-    return s;
+  if (Status s = read_plaintext(changes.path, file.key, feed); !s.ok()) return s;
   const Status finished = reader.checksum() == changes.checksum ? replayer->finish(file.revision)
                                                                 : corrupt("wrong checksum");
   return finished.ok() ? state->sync().status() : with_path(changes.path, finished);
@@ -277,14 +275,27 @@ Status put_lineage(plugin::Restore* restore, const RestoreFile& file, const Save
   return put_pairs(restore, {&pair, 1});
 }
 
+// How much of a waiting restore to check.  Each includes the ones before it.
+enum class Depth : uint8_t { kHeader, kPlan, kContent };
+
+// Fills `file` from its source, or from the files in `folder`.  It must already have the key.
+Status read_restore(const std::string& folder, Depth depth, RestoreFile* file) {
+  file->path = layout::path(folder, layout::kRestoreSnapshot);
+  wire::SnapshotFileReader reader;
+  if (Status s = read_file(*file, depth == Depth::kContent, &reader); !s.ok()) return s;
+  file->header = *reader.header();
+  file->fingerprint = reader.fingerprint();
+  if (depth == Depth::kHeader) return Status();
+  if (Status s = reader.check_feature_level(); !s.ok()) return with_path(file->path, s);
+  return read_plan(folder, file);
+}
+
 Result<wire::SnapshotFileHeader> read_restore_header(const std::string& folder,
                                                      const seal::KeyPtr& key) {
   RestoreFile file;
-  file.path = layout::path(folder, layout::kRestoreSnapshot);
   file.key = key;
-  wire::SnapshotFileReader reader;
-  if (Status s = read_file(file, /*whole=*/false, &reader); !s.ok()) return s;
-  return *reader.header();
+  if (Status s = read_restore(folder, Depth::kHeader, &file); !s.ok()) return s;
+  return file.header;
 }
 
 Result<wire::SnapshotFileHeader> read_restore_header(const ProcessOptions& options) {
@@ -376,14 +387,8 @@ Status check_may_join(const ProcessOptions& options, const wire::ClusterId& clus
 
 Status check_header_and_plan(const std::string& folder, const seal::KeyPtr& key) {
   RestoreFile file;
-  file.path = layout::path(folder, layout::kRestoreSnapshot);
   file.key = key;
-  wire::SnapshotFileReader reader;
-  if (Status s = read_file(file, /*whole=*/false, &reader); !s.ok()) return s;
-  if (Status s = reader.check_feature_level(); !s.ok()) return with_path(file.path, s);
-  file.header = *reader.header();
-  file.fingerprint = reader.fingerprint();
-  return read_plan(folder, &file);
+  return read_restore(folder, Depth::kPlan, &file);
 }
 
 Status check_may_decrypt(const std::string& folder, const seal::KeyPtr& key) {
@@ -430,13 +435,11 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
   RestoreFile found;
   found.key = std::move(key);
   found.may_continue = std::move(may_continue);
-  found.path = layout::path(data_dir, layout::kRestoreSnapshot);
   const bool has_voters = known != nullptr && is_present(data_dir, layout::kRestoreVoters);
   const bool creates = has_voters ? !known->restored_file : known == nullptr && bootstrap;
-  wire::SnapshotFileReader reader;
-  const Status read = read_file(found, /*whole=*/creates, &reader);
+  const Status read = read_restore(data_dir, creates ? Depth::kContent : Depth::kHeader, &found);
   if (!creates && known != nullptr) {
-    const bool used = read.ok() && known->restored_file == reader.fingerprint();
+    const bool used = read.ok() && known->restored_file == found.fingerprint;
     if (!used) {
       return Status(Code::kInvalid,
                     fmt::format("{} is waiting to be restored, but {} already belongs to a "
@@ -454,30 +457,19 @@ Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir
                               found.path));
   }
   if (!read.ok()) return read;
-  if (Status s = reader.check_feature_level(); !s.ok()) return with_path(found.path, s);
-  found.header = *reader.header();
-  found.fingerprint = reader.fingerprint();
-  if (Status s = read_plan(data_dir, &found); !s.ok()) return s;
   if (Status s = has_voters ? read_voters(data_dir, &found) : Status(); !s.ok()) return s;
   return std::optional<RestoreFile>(std::move(found));
 }
 
 Result<RestoreFile> open_restore_source(std::string name, SnapshotSource source,
                                         RestoreCheck may_continue) {
-  wire::SnapshotFileReader reader;
-  Status read = source([&reader](Bytes piece) {
-    Status fed = reader.feed(piece);
-    return fed.ok() && reader.header() != nullptr ? Status(Code::kEnd, "") : fed;
-  });
-  if (read.code() != Code::kEnd) return read.ok() ? corrupt(name + " is empty") : read;
   RestoreFile file;
-  file.path = std::move(name);
-  file.header = *reader.header();
-  file.fingerprint = reader.fingerprint();
-  // The source has written its header just now.
-  file.revision = kv::recovered_revision(file.header.revision, file.header.created_ms);
   file.may_continue = std::move(may_continue);
   file.source = std::move(source);
+  if (Status s = read_restore(name, Depth::kHeader, &file); !s.ok()) return s;
+  file.path = std::move(name);
+  // The source has written its header just now.
+  file.revision = kv::recovered_revision(file.header.revision, file.header.created_ms);
   return file;
 }
 
