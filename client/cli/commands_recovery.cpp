@@ -183,12 +183,20 @@ client::Result<std::vector<std::string>> keyspaces_on(client::Client& client,
   return names;
 }
 
-void print_rebuild(const std::string& node, client::Rebuild plan, const client::KeyspaceList& list,
-                   Io& io) {
+// The server's plan has no keyspaces for a member that it keeps.
+void add_losses(const std::string& node, const client::KeyspaceList& list, client::Rebuild* plan) {
   for (const client::Keyspace& one : list.keyspaces) {
-    if (!plan.replaces && has_replica_on(one, node, "lost"))
-      (has_lost_quorum(one) ? plan.without_quorum : plan.keyspaces).push_back(one.name);
+    if (!has_replica_on(one, node, "lost")) continue;
+    plan->keyspaces.push_back(one.name);
+    if (has_lost_quorum(one)) plan->without_quorum.push_back(one.name);
   }
+  Json document = sdk::parse_json<Json>(plan->json);
+  document["keyspaces"] = plan->keyspaces;
+  document["without_quorum"] = plan->without_quorum;
+  plan->json = document.dump();
+}
+
+void print_rebuild(const std::string& node, client::Rebuild plan, Io& io) {
   std::erase_if(plan.keyspaces, [&](const std::string& name) {
     return std::ranges::count(plan.without_quorum, name) != 0;
   });
@@ -279,7 +287,8 @@ int run_member_rebuild(const Options& options, client::Client& client, Io& io) {
   if (!plan) return fail(options, io, plan.error());
   const auto list = client.list_keyspaces();
   if (!list) return fail(options, io, list.error());
-  if (options.format == Format::kTable) print_rebuild(options.node_id, *plan, *list, io);
+  if (!plan->replaces) add_losses(options.node_id, *list, &*plan);
+  if (options.format == Format::kTable) print_rebuild(options.node_id, *plan, io);
   if (plan->replaces && !plan->without_quorum.empty() && !options.force)
     io.err << "This needs --force. Use it only if the old disk cannot come back.\n";
   if (options.dry_run) return end_dry_run(options, io, plan->json);

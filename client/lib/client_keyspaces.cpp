@@ -31,15 +31,9 @@ std::optional<uint64_t> find_number(const Json& object, const char* name) {
   return object.contains(name) ? std::optional(get_number(object, name)) : std::nullopt;
 }
 
-const Json& elements(const Json& object, const char* name) {
-  static const Json kNone = Json::array();
-  const Json* list = find_array(object, name);
-  return list != nullptr ? *list : kNone;
-}
-
 std::vector<std::string> names_in(const Json& object, const char* field) {
   std::vector<std::string> names;
-  for (const Json& name : elements(object, field)) {
+  for (const Json& name : get_array(object, field)) {
     if (name.is_string()) names.push_back(name);
   }
   return names;
@@ -52,7 +46,7 @@ Keyspace to_keyspace(const Json& document, std::string json) {
   out.status = get_string(document, "status");
   out.leader = get_string(document, "leader");
   out.auth = get_string(document, "auth");
-  for (const Json& replica : elements(document, "replicas")) {
+  for (const Json& replica : get_array(document, "replicas")) {
     out.replicas.push_back({get_string(replica, "node_id"), get_string(replica, "state"),
                             get_string(replica, "problem"), get_number(replica, "received_bytes"),
                             get_number(replica, "lag")});
@@ -101,7 +95,7 @@ Result<Moves> moves_result(const Result<Response>& response) {
   const Result<Json> document = document_with("moves", response);
   if (!document) return document.error();
   Moves out{{}, response->http.body};
-  for (const Json& move : elements(*document, "moves")) {
+  for (const Json& move : get_array(*document, "moves")) {
     out.moves.push_back(
         {get_string(move, "keyspace"), get_string(move, "from"), get_string(move, "to")});
   }
@@ -114,7 +108,7 @@ Error unnamed() {
 
 std::vector<Recovery::Survivor> survivors_in(const Json& document) {
   std::vector<Recovery::Survivor> all;
-  for (const Json& one : elements(document, "survivors"))
+  for (const Json& one : get_array(document, "survivors"))
     all.push_back({get_string(one, "node_id"), get_number(one, "term"), get_number(one, "index")});
   return all;
 }
@@ -145,7 +139,7 @@ Result<KeyspaceList> Client::list_keyspaces() {
   const Result<Json> document = document_with("keyspaces", response);
   if (!document) return document.error();
   KeyspaceList out{{}, {}, response->http.body};
-  for (const Json& keyspace : elements(*document, "keyspaces"))
+  for (const Json& keyspace : get_array(*document, "keyspaces"))
     out.keyspaces.push_back(to_keyspace(keyspace, text_of(keyspace)));
   out.drained = names_in(*document, "drained");
   return out;

@@ -2,6 +2,7 @@
 
 Method: real servers lose their data directories.
 """
+import json
 import shutil
 
 from harness import Cluster, equal, wait_for
@@ -276,6 +277,8 @@ def test_a_lost_replica_elsewhere_is_no_quorum():
         other.restart()
         client(first, "--keyspace", "copied", "put", "k", "v")
         wait_for("the detection", lambda: "an old copy of its disk" in client(first, "keyspace", "get", "copied"))
+        plan = json.loads(client(first, "member", "rebuild", other.name, "--dry-run", "--format=json"))
+        equal(plan["keyspaces"], ["copied", "events"])
         victim.kill()
         wipe(victim, first)
         assert "have no quorum: copied, events" in client(first, "member", "rebuild", victim.name, code=5)

@@ -34,10 +34,11 @@ class ReplicaStream final : public plugin::RxStream {
   const std::function<Status()> may_write_;
 };
 
-Status not_hosted(const Keyspace& keyspace, const std::string& self, const Membership& members) {
+Status not_hosted(const Keyspace& keyspace, const std::string& self, const NodeView* view) {
   std::vector<std::string> others;
   for (const ReplicaInfo& replica : keyspace.replicas) {
-    if (replica.node_name != self && !members.is_removed(replica.node))
+    if (replica.node_name != self &&
+        (view == nullptr || !view->membership.is_removed(replica.node)))
       others.push_back(replica.node_name);
   }
   const bool is_listed = keyspace.staying_on(self) != nullptr;
@@ -175,7 +176,7 @@ Result<ReplicaRegistry::ReplicaPtr> ReplicaRegistry::serving(Bytes name, uint64_
                   Reason::kKeyspaceNotFound);
   }
   if (ReplicaPtr replica = find_serving(*keyspace)) return replica;
-  return not_hosted(*keyspace, options_.name, default_->engine()->view()->membership);
+  return not_hosted(*keyspace, options_.name, default_->engine()->view().get());
 }
 
 uint64_t ReplicaRegistry::group_of(Bytes name) const {
