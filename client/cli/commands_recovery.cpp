@@ -119,6 +119,11 @@ void print_recovery(const client::Recovery& plan, Io& io) {
       "The keyspace gets a new cluster id: restart its clients and mirrors.\n",
       restores ? "backup" : "replica", escape(plan.from),
       escape(fmt::format("{}", fmt::join(plan.nodes, ", "))));
+  if (const auto time = static_cast<std::time_t>(plan.backup_time_ms / 1000); time != 0) {
+    const auto age_s = static_cast<uint64_t>(std::max(std::time(nullptr), time) - time);
+    io.out << fmt::format("The backup is from {}, {} ago.\n", utc_text(time),
+                          seconds_text(age_s * 1000));
+  }
   if (plan.nodes.size() < plan.replicas_before) {
     io.out << fmt::format("It is degraded until there are nodes for all its {} replicas.\n",
                           plan.replicas_before);

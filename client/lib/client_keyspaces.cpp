@@ -172,8 +172,8 @@ Result<Recovery> Client::recover_keyspace(const std::string& name, const Recover
   const Result<Json> document = document_with("survivors", response);
   if (!document) return document.error();
   return Recovery{get_string(*document, "from"), survivors_in(*document),
-                  names_in(*document, "nodes"), get_number(*document, "replicas_before"),
-                  response->http.body};
+                  names_in(*document, "nodes"),  get_number(*document, "replicas_before"),
+                  response->http.body,           get_number(*document, "backup_time_ms")};
 }
 
 Result<ClusterRecovery> Client::recover_cluster(const ClusterRecoveryOptions& options) {

@@ -217,7 +217,8 @@ def test_a_backup_replaces_lost_replicas_and_keeps_the_settings():
         shutil.rmtree(staged)
         assert "none is left" in client(first, "keyspace", "move", "events", first.name, *recover[-3:], code=5)
         client(first, "snapshot", "restore", file, "--data-dir", first.data_dir, "--as-keyspace=events")
-        assert "with 2 keys" in client(first, *recover, "--protocol=grpc", port=first.grpc_port)
+        said = client(first, *recover, "--protocol=grpc", port=first.grpc_port)
+        assert "The backup is from 20" in said and "with 2 keys" in said, said
         after = ok(first, "GET", "/keyspaces/events")
         equal((after["keys_max"], len(after["replicas"]), after["auth"]), (99, 2, "on"))
 

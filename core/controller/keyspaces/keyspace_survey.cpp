@@ -67,8 +67,11 @@ void Survey::add(raft::NodeId node, const std::string& response) {
   if (json["room_bytes"].is_number_unsigned()) room_bytes_[node] = json["room_bytes"];
   if (json["rules_revision"].is_number_unsigned())
     oldest_rules_revision_ = std::min<uint64_t>(oldest_rules_revision_, json["rules_revision"]);
-  if (json["has_backup"] == true)
-    backup_nodes_[node] = json["backup_settings"].is_string() ? json["backup_settings"] : "{}";
+  BackupReport& backup = backups_[node] = {json["has_backup"] == true};
+  if (backup.exists && json["backup_settings"].is_string())
+    backup.settings = json["backup_settings"];
+  if (json["backup_problem"].is_string()) backup.problem = json["backup_problem"];
+  if (json["backup_time_ms"].is_number_unsigned()) backup.time_ms = json["backup_time_ms"];
   for (auto& [key, replica] : json["replicas"].items()) {
     if (!replica.is_object() || !replica["state"].is_string() || !replica["problem"].is_string() ||
         !replica["auth"].is_string())
@@ -107,9 +110,8 @@ void Survey::add(raft::NodeId node, const std::string& response) {
   }
 }
 
-std::optional<std::string> Survey::backup_settings(raft::NodeId node) const {
-  if (!versions_.contains(node)) return std::nullopt;
-  return has_backup(node) ? backup_nodes_.at(node) : "{}";
+const BackupReport* Survey::backup_on(raft::NodeId node) const {
+  return backups_.contains(node) ? &backups_.at(node) : nullptr;
 }
 
 bool Survey::all_know(uint64_t version) const {

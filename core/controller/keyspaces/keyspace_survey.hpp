@@ -54,10 +54,8 @@ class Survey {
   bool is_survivor(const ReplicaInfo& replica) const;
   // Returns true if the replica counts as lost, but its node keeps the files.
   bool is_damaged(raft::NodeId replica) const;
-  // Returns true if the node has the backup that take_survey() has asked for.
-  bool has_backup(raft::NodeId node) const { return backup_nodes_.contains(node); }
-  // Returns the settings of that backup as JSON, or nullopt if the node has not responded.
-  std::optional<std::string> backup_settings(raft::NodeId node) const;
+  // Returns the backup that take_survey() has asked for, or null if the node has not responded.
+  const BackupReport* backup_on(raft::NodeId node) const;
   // Returns null if the replica has not reported.
   const ReplicaProgress* progress_of(raft::NodeId replica) const;
   // Returns the number of keys in a replica that has applied the quota of the catalog, if one has.
@@ -122,7 +120,7 @@ class Survey {
   std::map<raft::NodeId, Replica> replicas_;
   std::set<raft::NodeId> empty_nodes_;
   uint64_t oldest_rules_revision_ = UINT64_MAX;
-  std::map<raft::NodeId, std::string> backup_nodes_;  // with its settings; old versions send none
+  std::map<raft::NodeId, BackupReport> backups_;  // by node
 };
 
 // Calls `done` once, on the executor.  It may do so before it returns.  If `backup_of` names a

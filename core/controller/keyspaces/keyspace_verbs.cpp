@@ -159,8 +159,9 @@ void KeyspaceVerbs::create(ControlPtr control) {
   if (backup_node.empty()) return start(std::move(control), "{}");
   const auto restore = [=, this](ControlPtr call, const Survey& found) {
     const MemberInfo* node = ctx_.membership().find_name(backup_node);
-    const auto saved = node != nullptr ? found.backup_settings(node->id) : "{}";
-    if (saved) return start(std::move(call), *saved);
+    if (node == nullptr) return start(std::move(call), "{}");
+    if (const BackupReport* backup = found.backup_on(node->id))
+      return start(std::move(call), backup->settings);
     call->fail({Code::kBusy, backup_node + " has the backup, but does not respond: try again"});
   };
   survey(std::move(control), restore, name);

@@ -110,13 +110,15 @@ void LocalReplicas::describe(ControlPtr control, uint64_t token) const {
       replicas[std::to_string(id.value)]["reverted"].push_back(other.value);
   }
   const std::string sought = Arguments(control->json).text("backup_of").value_or("");
-  const std::string backup =
-      find_backup_ && sdk::is_keyspace_name(sought) ? find_backup_(sought) : "";
+  const BackupReport backup =
+      find_backup_ && sdk::is_keyspace_name(sought) ? find_backup_(sought) : BackupReport();
   const kv::auth::RulesPtr& rules = ctx_.applied().rules;
   control->finish(Code::kOk, {},
                   text_of(nlohmann::json{{"version", catalog_->version},
-                                         {"has_backup", !backup.empty()},
-                                         {"backup_settings", backup},
+                                         {"has_backup", backup.exists},
+                                         {"backup_settings", backup.settings},
+                                         {"backup_problem", backup.problem},
+                                         {"backup_time_ms", backup.time_ms},
                                          {"applied_index", ctx_.applied().index.value},
                                          {"rules_revision", rules ? rules->revision() : 0},
                                          {"token", token},

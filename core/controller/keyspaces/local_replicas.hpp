@@ -55,6 +55,14 @@ std::string exposure_of(const Keyspace& keyspace, const ReplicaProgress& progres
 // Why a replica cannot run.
 enum class Loss : uint8_t { kMissing, kDamaged, kRepairable };
 
+// The backup that waits on a node for a keyspace.
+struct BackupReport {
+  bool exists = false;
+  std::string settings = "{}";  // arguments for keyspace.create, as JSON
+  std::string problem = {};     // why it cannot be restored, as far as its start shows
+  uint64_t time_ms = 0;         // of its data; 0: unknown
+};
+
 class LocalReplicas {
  public:
   LocalReplicas(const Context& ctx, const AppliedCatalog& catalog, const DiskReserve& reserve)
@@ -75,9 +83,8 @@ class LocalReplicas {
   void on_found(raft::NodeId replica) { replicas_.erase(replica); }
   // A joining replica has aborted a snapshot that did not fit, or has more room now.
   void on_lacks_space(raft::NodeId replica, bool lacks) { replicas_[replica].lacks_space = lacks; }
-  // `find` returns the settings of the backup that waits for a keyspace of this name, as JSON, or
-  // "" if there is none.  Only a recovery and a creation from a backup call it.
-  void find_backups_with(std::function<std::string(const std::string&)> find) {
+  // `find` gets the name of a keyspace.  Only a recovery and a creation from a backup call it.
+  void find_backups_with(std::function<BackupReport(const std::string&)> find) {
     find_backup_ = std::move(find);
   }
   // Passes kReplicaRemovedVerb to `submit` until the catalog has dropped the replica.  A host-only
@@ -109,7 +116,7 @@ class LocalReplicas {
 
   std::map<raft::NodeId, Local> replicas_;
   uint64_t next_report_ms_ = 0;
-  std::function<std::string(const std::string&)> find_backup_;
+  std::function<BackupReport(const std::string&)> find_backup_;
 };
 
 }  // namespace kvstore::node

@@ -8,7 +8,6 @@
 #include <fmt/ranges.h>
 #include <nlohmann/json.hpp>
 
-#include "node/arguments.hpp"
 #include "node/json_bytes.hpp"
 
 namespace kvstore::node {
@@ -87,16 +86,16 @@ Result<Survivors> choose_backup(const RecoveryRequest& request, const Keyspace& 
         "has kept the survivors of a failed recovery: to replace them, force the recovery");
   }
   const MemberInfo* node = members.find_name(request.backup_node);
-  if (node != nullptr && !survey.has_backup(node->id)) {
+  if (node == nullptr) return not_a_member(request.backup_node);
+  const BackupReport* backup = survey.backup_on(node->id);
+  if (backup == nullptr || !backup->exists) {
     return cannot_recover(
         keyspace, fmt::format("has no backup on {}: restore one there with --as-keyspace {}. The "
                               "node must be running this release, and able to read the files",
                               node->name, keyspace.name));
   }
-  const std::string backup =
-      node != nullptr ? survey.backup_settings(node->id).value_or("{}") : "{}";
-  if (const std::optional<std::string> problem = Arguments(backup).text("problem"))
-    return cannot_recover(keyspace, fmt::format("has an unusable backup: {}", *problem));
+  if (!backup->problem.empty())
+    return cannot_recover(keyspace, "has an unusable backup: " + backup->problem);
   if (const std::string risk = damage_risk(keyspace, survey); !risk.empty() && !request.force)
     return cannot_recover(keyspace, risk);
   return Survivors{survivors, request.backup_node};
@@ -156,6 +155,9 @@ std::string describe_recovery(const Keyspace& keyspace, size_t replicas_before,
   nlohmann::ordered_json out{
       {"name", keyspace.name}, {"from", survivors.source}, {"replicas_before", replicas_before}};
   for (const ReplicaInfo& replica : keyspace.replicas) out["nodes"].push_back(replica.node_name);
+  const BackupReport* backup =
+      survey.backup_on(keyspace.node_of(keyspace.founders.members.front().id));
+  if (backup != nullptr && backup->time_ms != 0) out["backup_time_ms"] = backup->time_ms;
   out["survivors"] = nlohmann::ordered_json::array();
   if (keyspace.ignores_survivors) return text_of(out);  // clients know a restore by the empty list
   for (const ReplicaInfo& replica : survivors.replicas) {

@@ -1,13 +1,9 @@
 #include "runtime/keyspaces/replica_host.hpp"
 
 #include <chrono>
-#include <filesystem>
 #include <utility>
 
-#include <kvstore/sdk/text/json.hpp>
-
 #include <fmt/format.h>
-#include <nlohmann/json.hpp>
 #include <pthread.h>
 #include <unistd.h>
 
@@ -29,21 +25,6 @@ constexpr uint64_t kRestoreMarginBytes = 16 << 20;
 
 bool restores(const Keyspace& keyspace, raft::NodeId replica) {
   return keyspace.is_restored && keyspace.founders.find(replica) != nullptr;
-}
-
-// See LocalReplicas::find_backups_with().
-std::string describe_backup(const std::string& folder, const seal::KeyPtr& key, bool encrypts) {
-  if (!has_staged_backup(folder)) return "";
-  for (const char* name : {layout::kRestoreSnapshot, layout::kRestorePlan}) {
-    std::error_code ignored;  // reading a pipe would block the Raft thread
-    if (std::filesystem::is_other(layout::path(folder, name), ignored))
-      return planned_settings(folder);
-  }
-  Status usable = check_header_and_plan(folder, key);
-  if (usable.ok() && !encrypts) usable = check_may_decrypt(folder, key);
-  auto settings = sdk::parse_json<nlohmann::json>(planned_settings(folder));
-  if (!usable.ok()) settings["problem"] = usable.message();
-  return settings.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
 // Returns null if the replica's folder is only the remains of a deletion or a creation.

@@ -4,7 +4,6 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include "base/log_scope.hpp"
 #include "controller/replicas/replica_link.hpp"
@@ -89,10 +88,6 @@ Status restore_stores(const Keyspace& keyspace, const StagedBackup& backup, plug
 }
 
 }  // namespace
-
-bool has_staged_backup(const std::string& folder) {
-  return ::access(layout::path(folder, layout::kRestoreSnapshot).c_str(), R_OK) == 0;
-}
 
 Status create_stores(const ReplicaOptions& options, const KeyringFile& keys,
                      const Keyspace& keyspace, raft::NodeId replica, const StagedBackup& backup) {

@@ -12,9 +12,6 @@
 
 namespace kvstore::node::runtime {
 
-// `folder` is from layout::restore_folder().
-bool has_staged_backup(const std::string& folder);
-
 // The backup from which a replica restores its keyspace.
 struct StagedBackup {
   std::string folder;  // written by a restore command; empty if there is nothing to restore

@@ -15,7 +15,6 @@
 #include "base/log.hpp"
 #include "data_dir/durable_file.hpp"
 #include "data_dir/layout.hpp"
-#include "data_dir/restore_plan.hpp"
 #include "kv/auth/rules.hpp"
 #include "kv/mirror/state.hpp"
 #include "kv/records/catalog_record.hpp"
@@ -142,7 +141,7 @@ Status read_plan(const std::string& data_dir, RestoreFile* file) {
   }
   file->revision = plan->revision;
   file->drops_users = plan->drops_users;
-  file->keyspaces = plan->keyspaces.value_or(std::vector<std::string>());
+  file->plan = *plan;
   if (const std::optional<RestorePlan::Changes>& changes = plan->changes) {
     file->changes = {layout::path(data_dir, layout::kRestoreChanges), changes->checksum,
                      changes->last_revision};
@@ -290,16 +289,22 @@ Status read_restore(const std::string& folder, Depth depth, RestoreFile* file) {
   return read_plan(folder, file);
 }
 
-Result<wire::SnapshotFileHeader> read_restore_header(const std::string& folder,
-                                                     const seal::KeyPtr& key) {
+Result<wire::SnapshotFileHeader> read_restore_header(const ProcessOptions& options) {
   RestoreFile file;
-  file.key = key;
-  if (Status s = read_restore(folder, Depth::kHeader, &file); !s.ok()) return s;
+  file.key = options.master_keys.restore_key;
+  if (Status s = read_restore(options.replica.data_dir, Depth::kHeader, &file); !s.ok()) return s;
   return file.header;
 }
 
-Result<wire::SnapshotFileHeader> read_restore_header(const ProcessOptions& options) {
-  return read_restore_header(options.replica.data_dir, options.master_keys.restore_key);
+// See check_may_decrypt().
+Status check_plaintext(const std::string& folder, const RestoreFile& file,
+                       const RestorePlan& plan) {
+  if (!file.key || !file.header.is_node_encrypted || plan.allows_plaintext) return Status();
+  return invalid(fmt::format(
+      "the backup in {} is of an encrypted cluster, but this node would store its values as "
+      "plaintext: set encryption.key on all nodes, or run the restore command again with --force "
+      "--allow-plaintext",
+      folder));
 }
 
 bool is_first_member(const ProcessOptions& options) {
@@ -385,21 +390,33 @@ Status check_may_join(const ProcessOptions& options, const wire::ClusterId& clus
                   options.replica.data_dir, cluster_id_text(cluster)));
 }
 
-Status check_header_and_plan(const std::string& folder, const seal::KeyPtr& key) {
+bool has_staged_backup(const std::string& folder) {
+  return ::access(layout::path(folder, layout::kRestoreSnapshot).c_str(), R_OK) == 0;
+}
+
+BackupReport describe_backup(const std::string& folder, const seal::KeyPtr& key, bool encrypts) {
+  const auto may_block = [&](const char* name) {
+    std::error_code ignored;
+    return std::filesystem::is_other(layout::path(folder, name), ignored);
+  };
+  if (!has_staged_backup(folder)) return {};
+  if (may_block(layout::kRestorePlan)) return {.exists = true};
   RestoreFile file;
   file.key = key;
-  return read_restore(folder, Depth::kPlan, &file);
+  Status usable =
+      may_block(layout::kRestoreSnapshot) ? Status() : read_restore(folder, Depth::kPlan, &file);
+  // A keyspace gets its settings even if its first backup is unusable.
+  const RestorePlan plan = file.plan ? *file.plan : plan_or_defaults(folder);
+  if (usable.ok() && !encrypts) usable = check_plaintext(folder, file, plan);
+  return {true, plan.settings.empty() ? "{}" : plan.settings, usable.message(),
+          plan.moment_time_ms != 0 ? plan.moment_time_ms : file.header.created_ms};
 }
 
 Status check_may_decrypt(const std::string& folder, const seal::KeyPtr& key) {
-  if (!key || plan_or_defaults(folder).allows_plaintext) return Status();
-  const Result<wire::SnapshotFileHeader> header = read_restore_header(folder, key);
-  if (!header || !header->is_node_encrypted) return Status();
-  return invalid(fmt::format(
-      "the backup in {} is of an encrypted cluster, but this node would store its values as "
-      "plaintext: set encryption.key on all nodes, or run the restore command again with --force "
-      "--allow-plaintext",
-      folder));
+  RestoreFile file;
+  file.key = key;
+  if (!key || !read_restore(folder, Depth::kHeader, &file).ok()) return Status();
+  return check_plaintext(folder, file, plan_or_defaults(folder));
 }
 
 Status check_restore_keys(const ProcessOptions& options) {
@@ -415,14 +432,6 @@ Status check_restore_keys(const ProcessOptions& options) {
 
 bool is_restore_of_etcd(const std::string& folder) {
   return plan_or_defaults(folder).is_of_etcd;
-}
-
-std::string planned_settings(const std::string& folder) {
-  std::error_code ignored;  // the caller must not block on another kind of file
-  if (!std::filesystem::is_regular_file(layout::path(folder, layout::kRestorePlan), ignored))
-    return "{}";
-  const std::string settings = plan_or_defaults(folder).settings;
-  return settings.empty() ? "{}" : settings;
 }
 
 Result<std::optional<RestoreFile>> find_restore_file(const std::string& data_dir,
@@ -539,8 +548,10 @@ Status restore_cluster(const std::string& data_dir, const RestoreFile& file, con
   if (Status s = check_restorable(file, *log, state); !s.ok()) return s;
   const raft::Configuration voters = file.voters.value_or(Membership::bootstrap(self));
   const wire::ClusterId cluster = make_cluster_id();
+  const auto keyspaces =
+      file.plan.value_or(RestorePlan()).keyspaces.value_or(std::vector<std::string>());
   const Result<std::string> catalog =
-      restored_catalog(file.keyspaces, data_dir, cluster, voters, self.name);
+      restored_catalog(keyspaces, data_dir, cluster, voters, self.name);
   if (!catalog) return with_path(file, catalog.status());
   if (Status s = restore_state(file, state, voters, *catalog); !s.ok()) return s;
   if (file.root_password_hash) {

@@ -31,7 +31,9 @@
 #include <vector>
 
 #include "base/status.hpp"
+#include "controller/keyspaces/local_replicas.hpp"
 #include "data_dir/identity_file.hpp"
+#include "data_dir/restore_plan.hpp"
 #include "node/membership.hpp"
 #include "plugin/log_store.hpp"
 #include "plugin/state_store.hpp"
@@ -74,8 +76,8 @@ struct RestoreFile {
   std::optional<std::string> root_password_hash;
   std::optional<raft::Configuration> voters;  // from save_restore_voters()
   RestoreCheck may_continue = always_continue;
-  SnapshotSource source;               // if set, `path` is only a name
-  std::vector<std::string> keyspaces;  // see restored_catalog()
+  SnapshotSource source;  // if set, `path` is only a name
+  std::optional<RestorePlan> plan;
 };
 
 Result<kv::AppliedMark> applied_mark(plugin::StateStore* state);
@@ -91,8 +93,10 @@ Status defer_restore(ProcessOptions* options);
 // --if-new, returns INVALID on the first initial member, and for the cluster that the file is from.
 Status check_may_join(const ProcessOptions& options, const wire::ClusterId& cluster);
 
-// Does the checks of find_restore_file() that need only the start of the file.
-Status check_header_and_plan(const std::string& folder, const seal::KeyPtr& key);
+// `folder` is from layout::restore_folder().
+bool has_staged_backup(const std::string& folder);
+// Does the checks of a restore that need only the start of the file.  Never blocks on a pipe.
+BackupReport describe_backup(const std::string& folder, const seal::KeyPtr& key, bool encrypts);
 // For a node without encryption.  INVALID if `folder` has a file of an encrypted cluster that
 // is itself encrypted with `key`, unless its plan allows plaintext.
 Status check_may_decrypt(const std::string& folder, const seal::KeyPtr& key);
@@ -100,8 +104,6 @@ Status check_may_decrypt(const std::string& folder, const seal::KeyPtr& key);
 Status check_restore_keys(const ProcessOptions& options);
 // Returns true if a restore of a file of etcd waits in `folder`.
 bool is_restore_of_etcd(const std::string& folder);
-// Returns the arguments for keyspace.create that the plan in `folder` has, as a JSON object.
-std::string planned_settings(const std::string& folder);
 
 // Returns the file to restore, or nullopt if there is none. `known` is the content of node.json, or
 // null on the first start. The file must be encrypted with `key`, or be unencrypted if that is

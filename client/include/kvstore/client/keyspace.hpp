@@ -88,6 +88,7 @@ struct Recovery {
   std::vector<std::string> nodes;  // of the new replicas
   uint64_t replicas_before = 0;    // more than `nodes` if the cluster has too few
   std::string json;
+  uint64_t backup_time_ms = 0;  // with restore_on: the Unix time of the backup's data; 0: unknown
 };
 
 struct ClusterRecoveryOptions {
