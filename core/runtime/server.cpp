@@ -179,8 +179,8 @@ Status Server::Impl::load_identity() {
     if (Status s = check_identity(with_old_plugins(options), options.name, file); !s.ok()) return s;
   }
   if (file.former_id)
-    announce_repair(file.former_id, "this node is being repaired, and waits for its cluster",
-                    &options.cluster);
+    announce_repair(file.former_id, file.cluster,
+                    "this node is being repaired, and waits for its cluster", &options.cluster);
   if (file.damage_time_ms != 0) services.show_damage_time(file.damage_time_ms);
   options.replica.node.node_info_json = node_info_json(options);
   identity.former_id = options.cluster.former_id;
@@ -277,9 +277,6 @@ void Server::Impl::on_view(const NodeView& view) {
 
 Status Server::Impl::save_identity(const Identity& joined) {
   if (stand_in) return commit_repair(*stand_in, joined.cluster);
-  if (identity.former_id) {
-    if (Status s = check_is_own_cluster(file, joined.cluster); !s.ok()) return s;
-  }
   if (restart_options) {
     if (Status s = check_may_join(*restart_options, joined.cluster); !s.ok()) return s;
   }

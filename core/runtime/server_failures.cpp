@@ -75,7 +75,6 @@ Status Server::Impl::resume_repair() {
 
 // It always fails, so that the stand-in stores and acknowledges nothing.
 Status Server::Impl::commit_repair(const StandIn& self, const wire::ClusterId& cluster) {
-  if (Status s = check_is_own_cluster(self.damaged, cluster); !s.ok()) return s;
   if (Status s = self.commit(cluster, services.clock.wall_ms()); !s.ok()) return s;
   return {Code::kEnd, "the node restarts for its repair"};
 }

@@ -126,9 +126,17 @@ def test_lost_nodes_stay_out_after_a_crash_and_a_second_recovery():
         second.kill()
         await_plan(survivor, second)
         client(survivor, "cluster", "recover", "--lost=node2")
+        damaged = shutil.copytree(third.data_dir, cluster.dir / "damaged", ignore=lambda *_: ["ballast", "state"])
         third.start()
         wait_for("the old disk to stop", lambda: b"was removed" in third.http("GET", "/health")[1])
         ok(survivor, "PUT", "/kv/k", b"v")
+
+        third.kill()
+        shutil.rmtree(third.data_dir)
+        damaged.rename(third.data_dir)
+        third.start()
+        wait_for("the damaged node to rejoin", lambda: "this node is repaired" in third.log())
+        assert list(third.data_dir.glob("old-data-*"))
 
 
 def test_a_rival_recovery_stays_out():

@@ -22,6 +22,7 @@ struct ClusterOptions {
   MembershipPolicy membership;
   // During a repair: the damaged member that this node replaces, and what it reports meanwhile.
   raft::NodeId former_id;
+  wire::ClusterId former_cluster{};  // if set, it joins only this one, or a recovery of it
   std::string repair_problem;
 };
 

@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 
 #include "base/log.hpp"
+#include "controller/members/handshake_check.hpp"
 
 namespace kvstore::node {
 namespace {
@@ -145,10 +146,27 @@ bool Formation::join(const wire::ClusterId& cluster) {
   return cluster != wire::ClusterId{} && !restores_ && !ctx_.identity().joined() && adopt(cluster);
 }
 
+// An id shows only the last recovery, but the handshakes list the earlier ones.
+Status Formation::check_is_own_cluster(const wire::ClusterId& cluster) const {
+  const wire::ClusterId& own = options_.former_cluster;
+  bool is_own = own == wire::ClusterId{} || cluster == own || is_recovered_from(cluster, own);
+  peers_.each([&](const wire::Handshake& peer) {
+    is_own = is_own || (peer.cluster == cluster && is_recovered_from(peer.recoveries, own));
+  });
+  if (is_own) return Status();
+  return invalid(
+      fmt::format("this node waits for its repair by cluster {}, but cluster {} has "
+                  "added it: to join that one, salvage any keyspace that only this node has, and "
+                  "start with an empty data directory",
+                  cluster_id_text(own), cluster_id_text(cluster)));
+}
+
 bool Formation::adopt(const wire::ClusterId& cluster) {
   Identity joined = ctx_.identity();
   joined.cluster = cluster;
-  if (Status saved = ctx_.ports().observer->save_identity(joined); !saved.ok()) {
+  Status saved = check_is_own_cluster(cluster);
+  if (saved.ok()) saved = ctx_.ports().observer->save_identity(joined);
+  if (!saved.ok()) {
     on_fatal_(saved);
     return false;
   }

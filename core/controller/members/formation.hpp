@@ -35,6 +35,7 @@ class Formation {
 
  private:
   std::string why_not_alone(uint64_t now_ms);
+  Status check_is_own_cluster(const wire::ClusterId& cluster) const;
   bool adopt(const wire::ClusterId& cluster);
   void create_cluster(const std::vector<MemberInfo>& voters);
   void restore_cluster(const std::vector<MemberInfo>& voters);

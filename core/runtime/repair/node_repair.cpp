@@ -5,7 +5,6 @@
 #include <fmt/format.h>
 
 #include "base/log.hpp"
-#include "controller/members/handshake_check.hpp"
 #include "data_dir/damage_mark.hpp"
 #include "data_dir/layout.hpp"
 #include "data_dir/node_files.hpp"
@@ -59,7 +58,7 @@ Result<std::optional<StandIn>> StandIn::prepare(ProcessOptions* options, bool is
       "them. If there is no such majority, follow docs/operate/recovery.md",
       dir, mark->cause);
   KVS_LOG(kWarn, "repair", "{}", problem);
-  announce_repair(damaged->id, problem, &options->cluster);
+  announce_repair(damaged->id, damaged->cluster, problem, &options->cluster);
   return std::optional(StandIn{dir, *damaged, mark->successor, mark->is_final});
 }
 
@@ -99,21 +98,14 @@ Status set_damaged_stores_aside(const std::string& data_dir) {
   return mark_catching_up(data_dir);
 }
 
-void announce_repair(raft::NodeId former, const std::string& problem, ClusterOptions* options) {
+void announce_repair(raft::NodeId former, const wire::ClusterId& cluster,
+                     const std::string& problem, ClusterOptions* options) {
   options->bootstrap = false;
   for (const ListedNode& listed : std::exchange(options->initial_members, {}))
     options->peers.push_back(listed.address);
   options->former_id = former;
+  options->former_cluster = cluster;
   options->repair_problem = problem;
-}
-
-Status check_is_own_cluster(const IdentityFile& node, const wire::ClusterId& cluster) {
-  if (cluster == node.cluster || is_recovered_from(cluster, node.cluster)) return Status();
-  return invalid(
-      fmt::format("this node waits for its repair by cluster {}, but cluster {} has "
-                  "added it: to join that one, salvage any keyspace that only this node has, and "
-                  "start with an empty data directory",
-                  cluster_id_text(node.cluster), cluster_id_text(cluster)));
 }
 
 // A majority of the same cluster has committed the removal of the old member, and so has all that

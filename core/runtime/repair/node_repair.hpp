@@ -40,9 +40,8 @@ struct StandIn {
 // Step 4, if it is due.  Also deletes the remains of a stand-in.
 Status set_damaged_stores_aside(const std::string& data_dir);
 // Makes an empty node announce the member that it replaces, and never create a cluster.
-void announce_repair(raft::NodeId former, const std::string& problem, ClusterOptions* options);
-// INVALID unless this is the cluster of the node that is being repaired.
-Status check_is_own_cluster(const IdentityFile& node, const wire::ClusterId& cluster);
+void announce_repair(raft::NodeId former, const wire::ClusterId& cluster,
+                     const std::string& problem, ClusterOptions* options);
 // Step 6.  Deletes the old stores if they are those of `cluster`, and otherwise keeps them.
 Status dispose_of_damaged_stores(const std::string& data_dir, const wire::ClusterId& cluster);
 
