@@ -125,7 +125,7 @@ RestorePlan plan_or_defaults(const std::string& folder) {
   return plan ? *plan : RestorePlan();
 }
 
-// Sets the revision and the changes that restore.json names for this file.
+// Sets the plan and the revision from restore.json.
 Status read_plan(const std::string& data_dir, RestoreFile* file) {
   const uint64_t saved = file->header.revision;
   file->revision = saved + wire::kRevisionGap;
@@ -140,12 +140,7 @@ Status read_plan(const std::string& data_dir, RestoreFile* file) {
         fmt::format("{} does not belong to {}: {}", path, file->path, restore_again(path)));
   }
   file->revision = plan->revision;
-  file->drops_users = plan->drops_users;
   file->plan = *plan;
-  if (const std::optional<RestorePlan::Changes>& changes = plan->changes) {
-    file->changes = {layout::path(data_dir, layout::kRestoreChanges), changes->checksum,
-                     changes->last_revision};
-  }
   return Status();
 }
 
@@ -162,7 +157,9 @@ Status read_voters(const std::string& data_dir, RestoreFile* file) {
 // Replays the changes, raises the revision and syncs the state.
 Status replay_changes(const RestoreFile& file, plugin::StateStore* state) {
   using Clock = std::chrono::steady_clock;
-  const RestoreFile::Changes& changes = *file.changes;
+  const RestorePlan::Changes& changes = *file.plan.changes;
+  const std::string path =
+      std::filesystem::path(file.path).replace_filename(layout::kRestoreChanges);
   Result<kv::Replayer> replayer =
       kv::Replayer::open(state, {}, secure_random(kv::auth::kSecretBytes));
   if (!replayer) return with_path(file.path, replayer.status());
@@ -177,10 +174,10 @@ Status replay_changes(const RestoreFile& file, plugin::StateStore* state) {
     if (Status s = file.may_continue(); !s.ok()) return s;
     return reader.feed(plaintext);
   };
-  if (Status s = read_plaintext(changes.path, file.key, feed); !s.ok()) return s;
+  if (Status s = read_plaintext(path, file.key, feed); !s.ok()) return s;
   const Status finished = reader.checksum() == changes.checksum ? replayer->finish(file.revision)
                                                                 : corrupt("wrong checksum");
-  return finished.ok() ? state->sync().status() : with_path(changes.path, finished);
+  return finished.ok() ? state->sync().status() : with_path(path, finished);
 }
 
 // Returns the machine record with its revision raised, as BumpRevision would do.
@@ -198,7 +195,7 @@ bool is_omitted(const RestoreFile& file, const wire::SnapshotPair& pair) {
   if (pair.table != kv::kTableSystem) return false;
   const kv::SystemRecord* record = kv::find_system_record(pair.key);
   if (record != nullptr && record->in_restore == kv::Fate::kDropped) return true;
-  return file.drops_users && pair.key.starts_with(kv::auth::kPrefix);
+  return file.plan.drops_users && pair.key.starts_with(kv::auth::kPrefix);
 }
 
 // Makes the state of a unified keyspace that of `default`.  Its root has logged in as a cluster
@@ -231,7 +228,7 @@ Status leave_cluster(plugin::StateStore* state, const std::string& root_password
 // must be replayed first.
 Status put_renewed(plugin::Restore* restore, const RestoreFile& file,
                    std::span<const wire::SnapshotPair> pairs) {
-  const uint64_t revision = file.changes ? file.header.revision : file.revision;
+  const uint64_t revision = file.plan.changes ? file.header.revision : file.revision;
   std::vector<wire::SnapshotPair> changed(pairs.begin(), pairs.end());
   std::erase_if(changed, [&](const wire::SnapshotPair& pair) { return is_omitted(file, pair); });
   std::list<std::string> values;
@@ -269,7 +266,7 @@ Status put_lineage(plugin::Restore* restore, const RestoreFile& file, const Save
   if (!state) return with_path(file, state.status());
   const std::string record = kv::encode_lineages(kv::restored_mirror_state(
       std::move(*state), cluster_id_text(file.header.cluster),
-      file.changes ? file.changes->last_revision : file.header.revision, file.revision));
+      file.plan.changes ? file.plan.changes->last_revision : file.header.revision, file.revision));
   const wire::SnapshotPair pair{kv::kTableSystem, kv::kLineageKey, record};
   return put_pairs(restore, {&pair, 1});
 }
@@ -297,9 +294,8 @@ Result<wire::SnapshotFileHeader> read_restore_header(const ProcessOptions& optio
 }
 
 // See check_may_decrypt().
-Status check_plaintext(const std::string& folder, const RestoreFile& file,
-                       const RestorePlan& plan) {
-  if (!file.key || !file.header.is_node_encrypted || plan.allows_plaintext) return Status();
+Status check_plaintext(const std::string& folder, const RestoreFile& file) {
+  if (!file.key || !file.header.is_node_encrypted || file.plan.allows_plaintext) return Status();
   return invalid(fmt::format(
       "the backup in {} is of an encrypted cluster, but this node would store its values as "
       "plaintext: set encryption.key on all nodes, or run the restore command again with --force "
@@ -403,11 +399,12 @@ BackupReport describe_backup(const std::string& folder, const seal::KeyPtr& key,
   if (may_block(layout::kRestorePlan)) return {.exists = true};
   RestoreFile file;
   file.key = key;
-  Status usable =
-      may_block(layout::kRestoreSnapshot) ? Status() : read_restore(folder, Depth::kPlan, &file);
+  const bool is_pipe = may_block(layout::kRestoreSnapshot);
+  Status usable = is_pipe ? Status() : read_restore(folder, Depth::kPlan, &file);
   // A keyspace gets its settings even if its first backup is unusable.
-  const RestorePlan plan = file.plan ? *file.plan : plan_or_defaults(folder);
-  if (usable.ok() && !encrypts) usable = check_plaintext(folder, file, plan);
+  if (is_pipe || !usable.ok()) file.plan = plan_or_defaults(folder);
+  if (usable.ok() && !encrypts) usable = check_plaintext(folder, file);
+  const RestorePlan& plan = file.plan;
   return {true, plan.settings.empty() ? "{}" : plan.settings, usable.message(),
           plan.moment_time_ms != 0 ? plan.moment_time_ms : file.header.created_ms};
 }
@@ -416,7 +413,8 @@ Status check_may_decrypt(const std::string& folder, const seal::KeyPtr& key) {
   RestoreFile file;
   file.key = key;
   if (!key || !read_restore(folder, Depth::kHeader, &file).ok()) return Status();
-  return check_plaintext(folder, file, plan_or_defaults(folder));
+  file.plan = plan_or_defaults(folder);
+  return check_plaintext(folder, file);
 }
 
 Status check_restore_keys(const ProcessOptions& options) {
@@ -486,7 +484,8 @@ Status check_restorable(const RestoreFile& file, const plugin::LogStore& log,
                         plugin::StateStore* state) {
   const raft::LogId last = file.header.last;
   const auto is_foreign = [&](uint64_t term, uint64_t index) {
-    const bool is_reached = file.changes ? index >= last.index.value : index == last.index.value;
+    const bool is_reached =
+        file.plan.changes ? index >= last.index.value : index == last.index.value;
     return index != 0 && !(term == last.term.value && is_reached);
   };
   const Result<kv::AppliedMark> mark = applied_mark(state);
@@ -531,7 +530,7 @@ Status restore_state(const RestoreFile& file, plugin::StateStore* state,
   if (!migrated.ok()) return with_path(file, migrated);
   KVS_LOG(kInfo, "restore", "restored state from {}: index={} revision={} keys={}", file.path,
           at.index, file.header.revision, reader.keys());
-  return file.changes ? replay_changes(file, state) : Status();
+  return file.plan.changes ? replay_changes(file, state) : Status();
 }
 
 Status restore_log(plugin::StateStore* state, plugin::LogStore* log) {
@@ -548,10 +547,9 @@ Status restore_cluster(const std::string& data_dir, const RestoreFile& file, con
   if (Status s = check_restorable(file, *log, state); !s.ok()) return s;
   const raft::Configuration voters = file.voters.value_or(Membership::bootstrap(self));
   const wire::ClusterId cluster = make_cluster_id();
-  const auto keyspaces =
-      file.plan.value_or(RestorePlan()).keyspaces.value_or(std::vector<std::string>());
   const Result<std::string> catalog =
-      restored_catalog(keyspaces, data_dir, cluster, voters, self.name);
+      restored_catalog(file.plan.keyspaces.value_or(std::vector<std::string>()), data_dir, cluster,
+                       voters, self.name);
   if (!catalog) return with_path(file, catalog.status());
   if (Status s = restore_state(file, state, voters, *catalog); !s.ok()) return s;
   if (file.root_password_hash) {
@@ -563,7 +561,8 @@ Status restore_cluster(const std::string& data_dir, const RestoreFile& file, con
   if (Status s = write_identity(data_dir, *identity); !s.ok()) return s;
   KVS_LOG(kInfo, "server", "new cluster={} from a snapshot of cluster={}: revision={} raised to {}",
           cluster_id_text(identity->cluster), cluster_id_text(file.header.cluster),
-          file.changes ? file.changes->last_revision : file.header.revision, file.revision);
+          file.plan.changes ? file.plan.changes->last_revision : file.header.revision,
+          file.revision);
   return remove_restore_file(data_dir);
 }
 

@@ -28,7 +28,6 @@
 #include <functional>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "base/status.hpp"
 #include "controller/keyspaces/local_replicas.hpp"
@@ -64,20 +63,12 @@ struct RestoreFile {
   // refer to revisions that the old cluster created after the snapshot. If it equals the file's
   // revision, the state is restored unchanged.
   uint64_t revision = 0;
-  // The changes to replay before the revision is raised.
-  struct Changes {
-    std::string path;
-    uint32_t checksum = 0;
-    uint64_t last_revision = 0;
-  };
-  std::optional<Changes> changes;
-  bool drops_users = false;  // omit the access rules; for `backup verify --restore`
+  RestorePlan plan;  // the defaults if there is none
   // Set if the file becomes `default`.  The root of a unified keyspace gets it, if it has none.
   std::optional<std::string> root_password_hash;
   std::optional<raft::Configuration> voters;  // from save_restore_voters()
   RestoreCheck may_continue = always_continue;
   SnapshotSource source;  // if set, `path` is only a name
-  std::optional<RestorePlan> plan;
 };
 
 Result<kv::AppliedMark> applied_mark(plugin::StateStore* state);
