@@ -76,6 +76,11 @@ SimNode& RandomCluster::add_node(NodeId id, const Configuration& configuration) 
 
 void RandomCluster::start(SimNode& node) {
   ++node.life;
+  // Like a server, it syncs a state that is ahead of the log before it resets the log.
+  if (!node.disk.durable().contains(node.state.at)) {
+    node.synced = node.state;
+    node.unsynced.clear();
+  }
   const Restored restored =
       node.disk.restore(node.state.at, node.state.configuration, node.options.entry_cache_bytes);
   const Status status = check_restored(node.options, restored);
