@@ -315,6 +315,27 @@ TEST_CASE_FIXTURE(Fixture, "the longest keys and bounds fit the state interface"
   CHECK(node.get(too_long) == "(" + std::to_string(KVS_E_NOT_FOUND) + ")");
 }
 
+TEST_CASE("urgent verbs have a reserve while waiting reads fill the queue") {
+  TestServer node{"solo"};
+  node.options.cluster.bootstrap = true;
+  node.options.replica.limits.reads_max = 1;
+  REQUIRE(node.start().ok());
+  const Answer put = node.put("k", "v", kTimeoutMs).wait();
+  REQUIRE(put.status == KVS_OK);
+  auto later = sized<kvs_read_options>();
+  later.consistency = KVS_READ_STALE;
+  later.min_revision = put.revision + 1;
+  Pending waiting = node.open(later, kTimeoutMs);
+  CHECK(node.control("lease.list", "{}").wait().status == KVS_E_BUSY);
+  CHECK(node.control("health", "{}", kTimeoutMs).wait().status == KVS_OK);
+  CHECK(node.control("load.top", "{}", kTimeoutMs).wait().status == KVS_OK);
+  CHECK(node.control("lease.keepalive", R"({"id":1})", kTimeoutMs).wait().status ==
+        KVS_E_NOT_FOUND);
+  REQUIRE(node.put("k", "w", kTimeoutMs).wait().status == KVS_OK);
+  REQUIRE(waiting.wait().status == KVS_OK);
+  node.engine()->read_close(waiting.reader);
+}
+
 TEST_CASE("a snapshot with a key above the limit of the state interface is refused") {
   const TempDir dir;
   Result<plugin::StateStore> state = plugin::StateStore::open(

@@ -382,25 +382,6 @@ TEST_CASE_FIXTURE(Fixture, "full queues answer BUSY and nothing was done") {
   close(u);
 }
 
-TEST_CASE_FIXTURE(Fixture, "urgent verbs have a reserve while waiting reads fill the queue") {
-  node.options.replica.limits.reads_max = 1;
-  start();
-  const Answer put = node.put("k", "v", 20'000).wait();
-  REQUIRE(put.status == KVS_OK);
-  kvs_read_options later{};
-  later.struct_size = sizeof later;
-  later.consistency = KVS_READ_STALE;
-  later.min_revision = put.revision + 1;
-  Pending waiting = node.open(later, 60'000);
-  CHECK(node.control("lease.list", "{}").wait().status == KVS_E_BUSY);
-  CHECK(node.control("health", "{}", 20'000).wait().status == KVS_OK);
-  CHECK(node.control("load.top", "{}", 20'000).wait().status == KVS_OK);
-  CHECK(node.control("lease.keepalive", R"({"id":1})", 20'000).wait().status == KVS_E_NOT_FOUND);
-  REQUIRE(node.put("k", "w", 20'000).wait().status == KVS_OK);
-  REQUIRE(waiting.wait().status == KVS_OK);
-  node.engine()->read_close(waiting.reader);
-}
-
 TEST_CASE_FIXTURE(Fixture, "idle readers release their views to others, and keep their revision") {
   node.options.replica.state.config_json = R"({"views_max": 2})";
   start();
