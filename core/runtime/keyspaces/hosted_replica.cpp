@@ -94,7 +94,10 @@ void HostedReplica::retire(const Status& why) {
 }
 
 void HostedReplica::on_topology(TopologyPtr topology) {
-  replica_.raft_thread().post([this, next = std::move(topology)] { link_.on_topology(next); });
+  replica_.raft_thread().post([this, next = std::move(topology)] {
+    is_registered_ = true;
+    link_.on_topology(next);
+  });
 }
 
 void HostedReplica::on_frames(Frames frames) {
@@ -130,8 +133,8 @@ void HostedReplica::on_view(const NodeView& view) {
 // keyspace.create responds once the replicas have reported.  They must accept requests by then.
 void HostedReplica::after_round(const Node& node) {
   const AppliedReport& applied = node.applied();  // the gate's own rules may be ahead of these
-  const bool has_view =
-      unreported_ && !replica_.engine()->gate().awaits_administrator(*applied.rules);
+  const bool has_view = is_registered_ && unreported_ &&
+                        !replica_.engine()->gate().awaits_administrator(*applied.rules);
   const uint64_t now_ms = shared_.services->clock.now_ms();
   // A change of the cluster's users is acknowledged only after this report.
   const uint64_t directory_version = applied.rules->directory_state().version;

@@ -60,6 +60,7 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
   bool has_replay_ended() const { return has_failed_.load() || replica_.has_replayed(); }
   const kvs_engine* table(size_t api) const { return frontends_[api]->table(); }
 
+  // The registry calls it first when it adds the replica.
   void on_topology(TopologyPtr topology);
   // Runs a round on the calling thread if it can, see RaftThread::dispatch().
   void on_frames(Frames frames);
@@ -79,6 +80,7 @@ class HostedReplica : public std::enable_shared_from_this<HostedReplica> {
   std::atomic<bool> has_failed_{false};
   std::atomic<bool> serves_{false};
   std::atomic<uint64_t> state_bytes_{UINT64_MAX};  // on the disk, once it is measured
+  bool is_registered_ = false;                     // [raft-thread] requests can find it
   std::optional<NodeView> unreported_;             // [raft-thread]
   std::optional<ReplicaProgress> progress_;        // [raft-thread] as reported
   uint64_t next_progress_ms_ = 0;                  // [raft-thread]
