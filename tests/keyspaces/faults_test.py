@@ -17,7 +17,8 @@ import threading
 import time
 
 from harness import BUILD, TIMEOUT, Cluster, equal, wait_for
-from harness.api import request
+from harness.api import ok, request
+from harness.io_faults import with_io_faults
 from harness.keyspaces import add_host, await_agreement, folders
 
 IS_LONG = "KVS_SOAK_SECONDS" in os.environ
@@ -204,3 +205,12 @@ def test_random():
                                        for operation in history)
         assert outcomes["ok"] > 100, outcomes
         print(f"{len(workload.histories)} histories: {dict(outcomes)}; faults: {dict(faults.counts)}")
+
+
+def test_a_keyspace_serves_once_it_is_created():
+    with Cluster() as (node,):
+        faults = with_io_faults(node)
+        faults.path_part, faults.sync_delay_us = b"/GROUP", 500_000  # its election ends meanwhile
+        node.restart()
+        ok(node, "POST", "/keyspaces", {"name": "events"})
+        ok(node, "PUT", "/keyspaces/events/kv/k", "v")
