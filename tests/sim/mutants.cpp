@@ -3,7 +3,7 @@
 // switched on.  Each seed runs in its own process, because some bugs end in an assertion.  A bug
 // that no seed finds fails the test, and so does a seed that also fails without the bug.
 //
-//   sim_mutants [--seeds N] [--only NAME]
+//   sim_mutants [--first N] [--seeds N] [--only NAME]
 //
 // KVS_MUTANT_SEEDS sets how many seeds each bug may take.
 #include <algorithm>
@@ -83,10 +83,10 @@ std::string find(const Mutant& mutant, uint64_t seed) {
 }
 
 // Returns whether the first seed that fails with the bug passes without it, and prints the result.
-bool hunt(const Mutant& mutant, uint64_t seeds) {
+bool hunt(const Mutant& mutant, uint64_t first, uint64_t seeds) {
   uint64_t seed = mutant.known_seed;
   std::string found = seed == 0 ? "" : find(mutant, seed);
-  for (uint64_t next = 1; found.empty() && next <= seeds; ++next) {
+  for (uint64_t next = first; found.empty() && next < first + seeds; ++next) {
     seed = next;
     found = find(mutant, seed);
   }
@@ -99,7 +99,7 @@ bool hunt(const Mutant& mutant, uint64_t seeds) {
   return !found.empty() && without_bug.empty();
 }
 
-int hunt_all(uint64_t seeds, const std::string& only) {
+int hunt_all(uint64_t first, uint64_t seeds, const std::string& only) {
   size_t missed = 0;
   size_t tried = 0;
   fmt::print("{:<46}{:>7}  {}\n", "bug", "seed", "found by");
@@ -107,7 +107,7 @@ int hunt_all(uint64_t seeds, const std::string& only) {
   for (const Mutant& mutant : mutants()) {
     if (!only.empty() && only != mutant.name) continue;
     ++tried;
-    if (!hunt(mutant, seeds)) ++missed;
+    if (!hunt(mutant, first, seeds)) ++missed;
   }
   fmt::print("{} of {} bugs found\n", tried - missed, tried);
   return missed == 0 && tried > 0 ? 0 : 1;
@@ -120,17 +120,20 @@ int main(int argc, char** argv) {
   const char* variable = std::getenv("KVS_MUTANT_SEEDS");
   uint64_t seeds =
       variable != nullptr ? std::strtoull(variable, nullptr, 10) : kvstore::sim::kDefaultSeeds;
+  uint64_t first = 1;
   std::string only;
   for (int i = 1; i < argc; ++i) {
     const std::string name = argv[i];
     if (i + 1 < argc && name == "--seeds") {
       seeds = std::strtoull(argv[++i], nullptr, 10);
+    } else if (i + 1 < argc && name == "--first") {
+      first = std::strtoull(argv[++i], nullptr, 10);
     } else if (i + 1 < argc && name == "--only") {
       only = argv[++i];
     } else {
-      fmt::print(stderr, "usage: {} [--seeds N] [--only BUG]\n", argv[0]);
+      fmt::print(stderr, "usage: {} [--first N] [--seeds N] [--only BUG]\n", argv[0]);
       return 2;
     }
   }
-  return kvstore::sim::hunt_all(seeds, only);
+  return kvstore::sim::hunt_all(first, seeds, only);
 }
