@@ -147,8 +147,9 @@ Result<const BackupFolder*> BackupSelector::newest_of(Folders folders) const {
                     place(), keyspace.cluster, other->keyspace.cluster));
   }
   if (has_choice) {
-    io_.err << fmt::format("Using the backup of '{}' from cluster {}: --cluster selects another.\n",
-                           keyspace.name, keyspace.cluster);
+    io_.err << fmt::format(
+        "Using the backup of '{}' from cluster {}: --cluster selects another of 'backup list'.\n",
+        keyspace.name, keyspace.cluster);
   }
   return newest;
 }

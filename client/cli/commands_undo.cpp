@@ -130,7 +130,7 @@ class Undo {
       io_.out << "Only " << keys << " returned to revision " << to_ << '\n';
     } else {
       io_.out << "OK " << keys << " returned to revision " << to_ << "; --to " << from_
-              << " reverses this while the history lasts\n";
+              << " (a revision) reverses this while the history lasts\n";
     }
     return conflicts == 0 ? kExitDone : kExitNotFound;
   }

@@ -334,7 +334,7 @@ folders.  After an interruption, repeat it.
 It needs --force if the node was not rebuilt, has not caught up, or lacks a complete replica of
 one of the folder's keyspaces.  It also does if the folder has a newer replica than the node, is
 from etcd or another cluster, was found damaged, holds an unused restore of a keyspace, or has a
-keyspace that was recovered or created again since.
+keyspace that was recovered or created again since, or that last ran before version 0.4.0.
 )"},
     {"mirror run", R"(
 It covers all keyspaces, unless one is selected, or --prefix or --from-etcd is given.  A new target

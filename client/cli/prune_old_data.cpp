@@ -82,7 +82,8 @@ std::string reason_to_keep(const fs::path& old, const fs::path& dir) {
     } else if (newest[name].id < replica.id) {
       gaps.insert(fmt::format("an older replica of '{}'", name));
     } else if (!is_same_group(newest[name], replica)) {
-      gaps.insert(fmt::format("a '{}' that may have been recovered or created again since", name));
+      gaps.insert(fmt::format(
+          "a '{}' that is not known to continue the old one, as after a recovery", name));
     }
   }
   return gaps.empty() ? "" : fmt::format("the node has {}", fmt::join(gaps, " and "));

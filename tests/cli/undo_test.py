@@ -22,7 +22,7 @@ def test_preview_and_confirmation():
         assert cli.on_terminal(undo, 5, lambda: b"").startswith(preview)
         cli(f"undo --all --to {newest + 1} --yes", 5)
         equal(cli.revision(), newest)
-        assert f"--to {newest} reverses" in cli.on_terminal(undo, 0, lambda: b"y")
+        assert f"--to {newest} (a revision) reverses" in cli.on_terminal(undo, 0, lambda: b"y")
         equal(cli.revision(), newest + 1)
         equal(cli("get --prefix ''").split(), "p/changed old p/deleted \x1b p/same x q new".split())
         equal(cli(undo), f"Nothing to undo since revision {to}\n")

@@ -188,9 +188,9 @@ Status Placement::resize(const std::string& name, uint64_t replicas) {
   // Those that do not respond go first.  Among equal places, the preferred leader goes last.
   const auto rank = [&](const ReplicaInfo& r) {
     const Host* host = host_of(r.node);
-    return std::tuple(!r.leaving, found_.lost_replicas.contains(r.id),
-                      host == nullptr || !host->connected, risk_of(keyspace, r),
-                      &r != &keyspace.preferred_leader(), load(r.node));
+    const bool is_lost = found_.lost_replicas.contains(r.id) || found_.lost_spares.contains(r.id);
+    return std::tuple(!r.leaving, is_lost, host == nullptr || !host->connected,
+                      risk_of(keyspace, r), &r != &keyspace.preferred_leader(), load(r.node));
   };
   while (keyspace.staying() > replicas) {
     ReplicaInfo& replica = *std::ranges::max_element(keyspace.replicas, {}, rank);
