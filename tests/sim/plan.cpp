@@ -133,6 +133,7 @@ Plan Plan::draw(SimCluster* cluster, uint64_t seed) {
   // The seed selects these without a draw, so that they do not change the runs of other seeds.
   plan.round_trips = seed % 16 == 2 || seed % 16 == 9;
   plan.overdue_lease = seed % 32 == 17;
+  plan.foreign_renewal = seed % 32 == 12;
   plan.quotas = seed % 16 == 6 || seed % 16 == 9;
   plan.alarms = seed % 16 == 6;
   if (plan.round_trips) plan.lease_clients = world.between(4, 10);

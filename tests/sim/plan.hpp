@@ -27,11 +27,12 @@ struct Plan {
   bool disks = false;
   bool clocks = false;
   bool membership = false;
-  bool leases = false;         // with clock drift within the lease bound
-  bool upgrades = false;       // all nodes begin with an older version
-  bool losses = false;         // disk losses; excludes membership faults, see Nemesis
-  bool overdue_lease = false;  // see renew_overdue_lease()
-  bool round_trips = false;    // leadership moves away and back during disk faults
+  bool leases = false;           // with clock drift within the lease bound
+  bool upgrades = false;         // all nodes begin with an older version
+  bool losses = false;           // disk losses; excludes membership faults, see Nemesis
+  bool overdue_lease = false;    // see renew_overdue_lease()
+  bool foreign_renewal = false;  // see renew_without_checkpoints()
+  bool round_trips = false;      // leadership moves away and back during disk faults
   bool quotas = false;
   bool alarms = false;
   NetworkFaults network;

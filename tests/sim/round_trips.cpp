@@ -89,4 +89,24 @@ void renew_overdue_lease(SimCluster* cluster, Checker* checker) {
     checker->violated("leases live", "an expiry of an earlier term has ended a renewed lease");
 }
 
+void renew_without_checkpoints(SimCluster* cluster, Checker* checker) {
+  constexpr const char* kLease = R"({"id":999998})";
+  cluster->run_for(200 * kMs);  // the feature level rises first
+  const std::optional<size_t> leader = cluster->leader();
+  if (!leader || cluster->size() < 2) return;
+  const size_t other = (*leader + 1) % cluster->size();
+  const auto call = [&](size_t node, const char* verb, const char* json) {
+    return (*cluster)[node].running() ? cluster->wait(cluster->control(node, verb, json), 100 * kMs)
+                                      : Code::kUnreachable;
+  };
+  if (call(*leader, "lease.grant", R"({"id":999998,"ttl_ms":2000})") != Code::kOk) return;
+  cluster->run_for(1'500 * kMs);
+  if (!hand_over(cluster, other, 100 * kMs) || call(other, "lease.keepalive", kLease) != Code::kOk)
+    return;
+  hand_over(cluster, *leader, 100 * kMs);
+  cluster->run_for(1'000 * kMs);
+  if (call(*leader, "lease.keepalive", kLease) == Code::kNotFound)
+    checker->violated("leases live", "a checkpoint has outlasted a later renewal");
+}
+
 }  // namespace kvstore::sim

@@ -97,6 +97,7 @@ class Runner {
 
   void disturb() {
     if (plan_.overdue_lease) renew_overdue_lease(&cluster_, &checker_);
+    if (plan_.foreign_renewal) renew_without_checkpoints(&cluster_, &checker_);
     for (uint64_t step = 0; step < plan_.steps && !checker_.failed(); ++step) {
       nemesis_.act();
       comparisons_.act();
