@@ -171,34 +171,17 @@ int run_keyspace_recover(const Options& options, client::Client& client, Io& io)
                                   count_text(keyspace->keys.value_or(0), "key")));
 }
 
-bool has_replica_on(const client::Keyspace& keyspace, const std::string& node, const char* state) {
-  return std::ranges::any_of(keyspace.replicas,
-                             [&](const auto& r) { return r.node_id == node && r.state == state; });
-}
-
 // Returns the keyspaces that have a replica in this state on the node.
 client::Result<std::vector<std::string>> keyspaces_on(client::Client& client,
                                                       const std::string& node, const char* state) {
   const auto list = client.list_keyspaces();
   if (!list) return list.error();
+  const auto matches = [&](const auto& r) { return r.node_id == node && r.state == state; };
   std::vector<std::string> names;
   for (const client::Keyspace& keyspace : list->keyspaces) {
-    if (has_replica_on(keyspace, node, state)) names.push_back(keyspace.name);
+    if (std::ranges::any_of(keyspace.replicas, matches)) names.push_back(keyspace.name);
   }
   return names;
-}
-
-// The server's plan has no keyspaces for a member that it keeps.
-void add_losses(const std::string& node, const client::KeyspaceList& list, client::Rebuild* plan) {
-  for (const client::Keyspace& one : list.keyspaces) {
-    if (!has_replica_on(one, node, "lost")) continue;
-    plan->keyspaces.push_back(one.name);
-    if (has_lost_quorum(one)) plan->without_quorum.push_back(one.name);
-  }
-  Json document = sdk::parse_json<Json>(plan->json);
-  document["keyspaces"] = plan->keyspaces;
-  document["without_quorum"] = plan->without_quorum;
-  plan->json = document.dump();
 }
 
 void print_rebuild(const std::string& node, client::Rebuild plan, Io& io) {
@@ -290,9 +273,6 @@ int run_member_rebuild(const Options& options, client::Client& client, Io& io) {
     plan = ask();
   }
   if (!plan) return fail(options, io, plan.error());
-  const auto list = client.list_keyspaces();
-  if (!list) return fail(options, io, list.error());
-  if (!plan->replaces) add_losses(options.node_id, *list, &*plan);
   if (options.format == Format::kTable) print_rebuild(options.node_id, *plan, io);
   if (plan->replaces && !plan->without_quorum.empty() && !options.force)
     io.err << "This needs --force. Use it only if the old disk cannot come back.\n";

@@ -131,9 +131,22 @@ uint32_t MemberRebuild::level_without(const std::string& name) const {
   return std::max(level, ctx_.applied().feature_level);
 }
 
+MemberRebuild::Plan MemberRebuild::plan_to_keep(const Admission& node, const Survey& survey) const {
+  Plan plan{node};
+  for (const Keyspace& keyspace : catalog_->keyspaces) {
+    const ReplicaInfo* replica = keyspace.staying_on(node.name);
+    if (replica == nullptr || survey.state_of(*replica, ctx_.membership()) != "lost") continue;
+    plan.keyspaces.push_back(keyspace.name);
+    if (survey.has_lost_quorum(keyspace, ctx_.membership()))
+      plan.without_quorum.push_back(keyspace.name);
+  }
+  return plan;
+}
+
 Result<MemberRebuild::Plan> MemberRebuild::plan(const std::string& name,
                                                 const Survey& survey) const {
-  if (const Admission* pending = ctx_.membership().find_admission(name)) return Plan{*pending};
+  if (const Admission* pending = ctx_.membership().find_admission(name))
+    return plan_to_keep(*pending, survey);
   const MemberInfo* member = ctx_.membership().find_name(name);
   if (member == nullptr) return not_a_member(name);
   const raft::Member* role = ctx_.raft().configuration().find(member->id);
@@ -141,7 +154,8 @@ Result<MemberRebuild::Plan> MemberRebuild::plan(const std::string& name,
   Plan plan{{name, member->address, is_learner, {}, member->host_only}};
   if (ctx_.integrity().lacks_files(name))
     return Status(Code::kConflict, fmt::format("'{}' runs without its files: stop it first", name));
-  if (responds(member->id) && !obstacle_of(ctx_, peers_, name).lasting) return plan;
+  if (responds(member->id) && !obstacle_of(ctx_, peers_, name).lasting)
+    return plan_to_keep(plan.admission, survey);
 
   if (!is_replaceable(member->id)) {
     return Status(Code::kConflict,

@@ -51,7 +51,7 @@ class MemberRebuild {
   struct Plan {
     Admission admission;
     raft::NodeId old = {};                         // none: there is no member to remove
-    std::vector<std::string> keyspaces = {};       // that have a replica on `old`
+    std::vector<std::string> keyspaces = {};       // whose replica must be built again
     std::vector<std::string> without_quorum = {};  // those of them that cannot do without it
   };
 
@@ -63,6 +63,7 @@ class MemberRebuild {
   bool responds(raft::NodeId node) const;
   // Returns true if an empty node of its name was heard recently, and later than the member.
   bool is_replaceable(raft::NodeId member) const;
+  Plan plan_to_keep(const Admission& node, const Survey& survey) const;
   static std::string describe(const Plan& plan);
 
   const Context& ctx_;

@@ -116,7 +116,7 @@ struct Rebuild {
   std::string address;
   std::string role;                    // "voter", "learner" or "host"
   bool replaces = false;               // false if the member works, or is already being replaced
-  std::vector<std::string> keyspaces;  // that lose a replica with the old member
+  std::vector<std::string> keyspaces;  // whose replica on the member must be built again
   std::vector<std::string> without_quorum;  // those of them that then have no quorum
   std::string json;
 };
