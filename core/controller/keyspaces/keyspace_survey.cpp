@@ -303,7 +303,7 @@ bool Survey::is_restoring(const Keyspace& keyspace) const {
 
 Placement::Findings Survey::findings(const Catalog& catalog, const Membership& members) const {
   Placement::Findings found;
-  found.lost_replicas = lost();
+  found.without_files = lost();
   found.room_bytes = room_bytes_;
   for (const Keyspace& keyspace : catalog.keyspaces) {
     if (has_lost_quorum(keyspace, members))
@@ -316,6 +316,7 @@ Placement::Findings Survey::findings(const Catalog& catalog, const Membership& m
         found.sound_voters.insert(replica.id);
       if (replica.leaving && (state == "voter" || state == "unreachable"))
         found.may_stay.insert(replica.id);
+      if (state == "lost") found.lost.insert(replica.id);
       if (state == "lost" && can_spare(keyspace, replica.node_name, members))
         found.lost_spares.insert(replica.id);
       if (members.is_removed(replica.node) &&

@@ -188,8 +188,7 @@ Status Placement::resize(const std::string& name, uint64_t replicas) {
   // Those that do not respond go first.  Among equal places, the preferred leader goes last.
   const auto rank = [&](const ReplicaInfo& r) {
     const Host* host = host_of(r.node);
-    const bool is_lost = found_.lost_replicas.contains(r.id) || found_.lost_spares.contains(r.id);
-    return std::tuple(!r.leaving, is_lost, host == nullptr || !host->connected,
+    return std::tuple(!r.leaving, found_.lost.contains(r.id), host == nullptr || !host->connected,
                       risk_of(keyspace, r), &r != &keyspace.preferred_leader(), load(r.node));
   };
   while (keyspace.staying() > replicas) {
@@ -256,8 +255,7 @@ Status Placement::move_all(const std::string& from, const std::string& to, bool 
     if (!quorum.ok()) problem_ += (problem_.empty() ? "" : "; ") + quorum.message();
     const ReplicaInfo* old = keyspace.staying_on(from);
     if (old == nullptr) continue;
-    const bool is_lost = found_.lost_replicas.contains(old->id) || host_of(old->node) == nullptr;
-    if (!quorum.ok() && is_lost) continue;
+    if (!quorum.ok() && found_.lost.contains(old->id)) continue;
     if (const Status s = move_to(&keyspace, *old, to); !s.ok()) return quorum.ok() ? s : quorum;
   }
   if (!moves_.empty()) return Status();
@@ -416,7 +414,7 @@ Status Placement::check_quorum(const Keyspace& keyspace) const {
 // A replica that is built again on its node takes the space of the old one.
 uint64_t Placement::copy_bytes(const Keyspace& keyspace, const Host& to) const {
   const bool has_files = std::ranges::any_of(keyspace.replicas, [&](const ReplicaInfo& r) {
-    return r.node == to.id && !found_.lost_replicas.contains(r.id);
+    return r.node == to.id && !found_.without_files.contains(r.id);
   });
   const auto bytes = found_.copy_bytes.find(keyspace.group);
   return has_files || bytes == found_.copy_bytes.end() ? 0 : bytes->second;

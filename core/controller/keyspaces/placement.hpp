@@ -30,8 +30,9 @@ class Placement {
 
   // The results of a survey.  A missing entry imposes no restriction.
   struct Findings {
-    std::set<raft::NodeId> lost_replicas;     // whose files are gone
+    std::set<raft::NodeId> lost;              // see Survey::state_of()
     std::set<raft::NodeId> lost_spares;       // lost, but not needed for a majority
+    std::set<raft::NodeId> without_files;     // lost, and their space is free
     std::set<raft::NodeId> orphans;           // whose node was removed, and is not expected back
     std::set<raft::NodeId> sound_voters;      // with a leader, and not in a dispute
     std::set<raft::NodeId> may_stay;          // leaving replicas whose move can be cancelled
