@@ -1,5 +1,7 @@
 #include "sim/round_trips.hpp"
 
+#include <functional>
+
 namespace kvstore::sim {
 namespace {
 
@@ -56,6 +58,18 @@ bool reelect_on_full_disk(SimCluster* cluster, size_t leader) {
   return is_back;
 }
 
+// Returns the leader, if it has a peer, once the feature level has risen.
+std::optional<size_t> settled_leader(SimCluster* cluster) {
+  cluster->run_for(200 * kMs);
+  return cluster->size() < 2 ? std::nullopt : cluster->leader();
+}
+
+Code call_on(SimCluster* cluster, uint64_t wait_us, size_t node, const char* verb,
+             const char* json) {
+  return (*cluster)[node].running() ? cluster->wait(cluster->control(node, verb, json), wait_us)
+                                    : Code::kUnreachable;
+}
+
 }  // namespace
 
 void maybe_move_leader_and_back(SimCluster* cluster, Coverage* coverage) {
@@ -68,14 +82,10 @@ void maybe_move_leader_and_back(SimCluster* cluster, Coverage* coverage) {
 void renew_overdue_lease(SimCluster* cluster, Checker* checker) {
   constexpr const char* kGrant = R"({"id":999999,"ttl_ms":1000})";
   constexpr const char* kLease = R"({"id":999999})";
-  cluster->run_for(200 * kMs);  // the feature level rises first
-  const std::optional<size_t> leader = cluster->leader();
-  if (!leader || cluster->size() < 2) return;
+  const std::optional<size_t> leader = settled_leader(cluster);
+  if (!leader) return;
   SimNode& node = (*cluster)[*leader];
-  const auto call = [&](const char* verb, const char* json) {
-    return node.running() ? cluster->wait(cluster->control(*leader, verb, json), 300 * kMs)
-                          : Code::kUnreachable;
-  };
+  const auto call = std::bind_front(call_on, cluster, 300 * kMs, *leader);
   if (call("lease.grant", kGrant) != Code::kOk) return;
   call("lease.grant", R"({"ttl_ms":200})");  // its expiry is the earlier delete
   fill_disk(cluster, &node);
@@ -91,14 +101,10 @@ void renew_overdue_lease(SimCluster* cluster, Checker* checker) {
 
 void renew_without_checkpoints(SimCluster* cluster, Checker* checker) {
   constexpr const char* kLease = R"({"id":999998})";
-  cluster->run_for(200 * kMs);  // the feature level rises first
-  const std::optional<size_t> leader = cluster->leader();
-  if (!leader || cluster->size() < 2) return;
+  const std::optional<size_t> leader = settled_leader(cluster);
+  if (!leader) return;
   const size_t other = (*leader + 1) % cluster->size();
-  const auto call = [&](size_t node, const char* verb, const char* json) {
-    return (*cluster)[node].running() ? cluster->wait(cluster->control(node, verb, json), 100 * kMs)
-                                      : Code::kUnreachable;
-  };
+  const auto call = std::bind_front(call_on, cluster, 100 * kMs);
   if (call(*leader, "lease.grant", R"({"id":999998,"ttl_ms":2000})") != Code::kOk) return;
   cluster->run_for(1'500 * kMs);
   if (!hand_over(cluster, other, 100 * kMs) || call(other, "lease.keepalive", kLease) != Code::kOk)

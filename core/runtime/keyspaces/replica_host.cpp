@@ -307,7 +307,6 @@ Status ReplicaHost::create(const Keyspace& keyspace, raft::NodeId replica) {
 
 Status ReplicaHost::recover(const Keyspace& keyspace, raft::NodeId replica,
                             const Keyspace& predecessor) {
-  const ReplicaOptions options = options_for(keyspace, replica);
   const ReplicaInfo* own = predecessor.staying_on(keyspace.find(replica)->node_name);
   if (own == nullptr) return corrupt("the catalog of keyspaces lacks the survivor of a recovery");
   if (closing_.contains(own->id)) {
@@ -317,11 +316,11 @@ Status ReplicaHost::recover(const Keyspace& keyspace, raft::NodeId replica,
         {Code::kBusy, "the recovery waits for clients that still use the old replica"});
   }
   // The remains of an interrupted copy would take its space.
-  if (Status s = remove_folder(options.data_dir); !s.ok()) return s;
+  if (Status s = remove_folder(folders_.at(replica)); !s.ok()) return s;
   Status status = copy_survivor(predecessor, own->id, keyspace, replica);
   if (status.ok() || status.code() == Code::kCancelled) return status;
   failed_restores_[replica] = status.message();
-  const Status removed = remove_folder(options.data_dir);
+  const Status removed = remove_folder(folders_.at(replica));
   return removed.ok() ? invalid(status.message()) : removed;
 }
 
