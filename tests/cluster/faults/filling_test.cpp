@@ -54,8 +54,7 @@ class FreeSpaceWatch {
 
 // Puts the keys from `*next` on, until every client has been refused for 3 s.
 void fill(FaultCluster& faults, size_t client_count, std::atomic<uint32_t>* next,
-          const std::function<std::string(uint32_t)>& path_for = path_of,
-          size_t value_bytes = kValueBytes) {
+          const std::function<std::string(uint32_t)>& path_for, size_t value_bytes = kValueBytes) {
   constexpr int kFailuresMax = 30;
   const std::string value = pattern(value_bytes, 1);
   std::vector<std::jthread> clients;
@@ -141,18 +140,22 @@ void fill_and_recover(Setup setup) {
                                   .network = false,
                                   .disk_bytes = setup.disk_mib * kMiB,
                                   .disk_reserve_bytes = setup.reserve_mib * kMiB});
-  if (setup.follower_free_mib != 0) {
-    const size_t follower = (faults.index_of(faults.cluster().leader()) + 1) % faults.size();
-    faults.disk(follower).fill(setup.follower_free_mib * kMiB);
-  }
+  const size_t follower = (faults.index_of(faults.cluster().leader()) + 1) % faults.size();
+  if (setup.follower_free_mib != 0) faults.disk(follower).fill(setup.follower_free_mib * kMiB);
+  // The reserve does not cover what a member misses, and on a busy machine a follower soon misses
+  // more than this small one.  A read waits until it has caught up.
+  const auto next_path = [&](uint32_t number) {
+    if (setup.follower_free_mib != 0) faults.node(follower).http("GET", "/api/v1/kv/absent");
+    return path_of(number);
+  };
   const FreeSpaceWatch watch(faults);
   std::atomic<uint32_t> keys{0};
-  fill(faults, setup.clients, &keys);
+  fill(faults, setup.clients, &keys, next_path);
   const uint64_t stored_mib = (keys - setup.clients) * kValueBytes / kMiB;
   delete_half(faults, keys);
   wait_for_puts(faults);
 
-  fill(faults, setup.clients, &keys);
+  fill(faults, setup.clients, &keys, next_path);
   for (size_t i = 0; i < faults.size(); ++i) faults.node(i).kill();
   for (size_t i = 0; i < faults.size(); ++i) faults.node(i).start();
   delete_all(faults, setup.reserve_mib / 4);
