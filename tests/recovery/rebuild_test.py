@@ -71,6 +71,7 @@ def test_a_leaving_voter_can_cost_the_quorum():
         wipe(victim, first)
         assert "have no quorum: events" in client(first, "member", "rebuild", victim.name, code=5)
         assert "keyspace recover events" in client(first, "member", "rebuild", victim.name, "--force", code=5)
+        assert "of their data: events" in client(first, "member", "rebuild", victim.name, "--dry-run")
         client(first, "keyspace", "recover", "events")
         equal(ok(first, "GET", "/keyspaces/events/kv/k?raw"), b"v")
 

@@ -134,11 +134,14 @@ uint32_t MemberRebuild::level_without(const std::string& name) const {
 MemberRebuild::Plan MemberRebuild::plan_to_keep(const Admission& node, const Survey& survey) const {
   Plan plan{node};
   for (const Keyspace& keyspace : catalog_->keyspaces) {
-    const ReplicaInfo* replica = keyspace.staying_on(node.name);
-    if (replica == nullptr || survey.state_of(*replica, ctx_.membership()) != "lost") continue;
+    const bool has_lost_quorum = survey.has_lost_quorum(keyspace, ctx_.membership());
+    const auto is_missed = [&](const ReplicaInfo& replica) {
+      return replica.node_name == node.name && (!replica.leaving || has_lost_quorum) &&
+             survey.state_of(replica, ctx_.membership()) == "lost";
+    };
+    if (std::ranges::none_of(keyspace.replicas, is_missed)) continue;
     plan.keyspaces.push_back(keyspace.name);
-    if (survey.has_lost_quorum(keyspace, ctx_.membership()))
-      plan.without_quorum.push_back(keyspace.name);
+    if (has_lost_quorum) plan.without_quorum.push_back(keyspace.name);
   }
   return plan;
 }
