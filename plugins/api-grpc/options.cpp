@@ -1,7 +1,5 @@
 #include "options.hpp"
 
-#include <algorithm>
-
 #include "api/default_read.hpp"
 
 namespace kvstore::grpc {
@@ -83,16 +81,6 @@ const char kOptionsSchema[] = R"json({
 
 namespace {
 
-void check_emulated_version(const std::string& text) {
-  if (text.find_first_not_of("0123456789.") == std::string::npos &&
-      std::count(text.begin(), text.end(), '.') == 2 && text.front() != '.' && text.back() != '.' &&
-      text.find("..") == std::string::npos) {
-    return;
-  }
-  throw sdk::Error(KVS_E_INVALID,
-                   "/emulated_version: \"" + text + "\" must be three numbers, such as 3.6.0");
-}
-
 const char* snapshot_download(sdk::Options* given, bool etcd_rules) {
   if (!given->boolean("etcd_snapshots", etcd_rules)) return "snapshot-for-etcd";
   const bool is_explicit = given->boolean("etcd_snapshots", false);
@@ -106,7 +94,6 @@ Options parse_options(const kvs_slice& config_json, const kvs_limits& limits) {
   Options options;
   net::read_server_options(&given, &options);
   options.emulated_version = given.text("emulated_version");
-  check_emulated_version(options.emulated_version);
   options.progress_notify_ms = given.number("progress_notify_ms");
   options.default_read = api::parse_default_read(&given);
   options.max_request_bytes = given.number("max_request_bytes");
