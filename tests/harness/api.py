@@ -1,6 +1,7 @@
 """Requests to the HTTP API."""
 import contextlib
 import json
+import socket
 
 from .servers import basic
 
@@ -31,6 +32,18 @@ def refusal(node, *arguments, **named):
     status, _, body = request(node, *arguments, **named)
     assert status >= 400, (arguments, status, body)
     return status, body["error"]["code"]
+
+
+@contextlib.contextmanager
+def stalled(node, count, path, accept="*/*"):
+    """Sends requests, and never reads the responses."""
+    with contextlib.ExitStack() as sockets:
+        for _ in range(count):
+            connection = sockets.enter_context(socket.socket())
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+            connection.connect(("127.0.0.1", node.http_port))
+            connection.sendall(f"GET /api/v1{path} HTTP/1.1\r\nHost: localhost\r\nAccept: {accept}\r\n\r\n".encode())
+        yield
 
 
 def turn_auth_on(cluster):

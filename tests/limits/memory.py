@@ -2,7 +2,6 @@
 import contextlib
 import json
 import os
-import socket
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -42,18 +41,6 @@ def check_peak(node):
     peak = node.rss("VmHWM") - node.rss("RssFile")
     print(f"peak: {peak // MIB} MiB")
     assert peak < LIMIT
-
-
-@contextlib.contextmanager
-def stalled(node, count, path, accept="*/*"):
-    """Sends requests, and never reads the responses."""
-    with contextlib.ExitStack() as sockets:
-        for _ in range(count):
-            connection = sockets.enter_context(socket.socket())
-            connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-            connection.connect(("127.0.0.1", node.http_port))
-            connection.sendall(f"GET /api/v1{path} HTTP/1.1\r\nHost: localhost\r\nAccept: {accept}\r\n\r\n".encode())
-        yield
 
 
 def insist(node, method, path, body=None):

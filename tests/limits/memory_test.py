@@ -12,8 +12,9 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import MIB, SANITIZED, Cluster, equal, wait_for
+from harness.api import stalled
 from harness.keyspaces import create, nodes_of
-from memory import LARGE, cgroup, check_peak, confine, insist, load_small_keys, stalled
+from memory import LARGE, cgroup, check_peak, confine, insist, load_small_keys
 
 
 @contextlib.contextmanager

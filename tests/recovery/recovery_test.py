@@ -8,7 +8,7 @@ import os
 import shutil
 
 from harness import MIB, Cluster, equal, wait_for
-from harness.api import ok, refusal, request, turn_auth_on
+from harness.api import ok, refusal, request, stalled, turn_auth_on
 from harness.disks import fill_small_disk, use_small_disk
 from harness.keyspaces import add_host, await_agreement, create, encrypted_node, folders, nodes_of
 from harness.programs import client, salvage
@@ -161,6 +161,26 @@ def test_a_repeat_keeps_the_most_recent_survivor():
             wait_for("the refusal", lambda: "has newer writes on node1" in client(first, *from_behind, code=5))
         client(first, "keyspace", "recover", "events")
         equal(client(first, "--keyspace", "events", "get", "k"), "acknowledged\n")
+
+
+def test_slow_clients_do_not_hold_up_a_recovery():
+    cluster = Cluster()
+    first = cluster[0]
+    # Each piece may then take days, as it takes minutes at the default rate.
+    first.settings["apis"] = [{"plugin": "api-http", "listen": f"127.0.0.1:{first.http_port}",
+                               "options": {"min_bytes_per_second": 1, "send_timeout_ms": 600_000}},
+                              {"plugin": "api-grpc", "listen": first.address}]
+    with cluster:
+        host, root = add_host(cluster), "/keyspaces/events"
+        create(first, "events", nodes=[first.name, host.name])
+        with stalled(first, 1, root + "/watch?prefix="):
+            fill(first, 16)
+            ok(first, "PUT", root + "/kv/large", VALUE * 16)
+            with stalled(first, 1, root + "/kv/large"), stalled(first, 1, root + "/admin/snapshot"):
+                host.kill()
+                client(first, "member", "remove", host.name, "--force")
+                await_loss(first)
+                assert "with 17 keys" in client(first, "keyspace", "recover", "events")
 
 
 def test_a_recovery_needs_disk_space_and_a_survivor():

@@ -110,7 +110,8 @@ void Call::check_running() const {
 
 Task<> Call::wait(uint64_t until_ns) {
   check_running();
-  co_await sleep(std::min(until_ns, metadata_.deadline_ns));
+  co_await await_client(context().keyspaces.own(), can_send() ? 0 : keyspace_->group,
+                        std::min(until_ns, metadata_.deadline_ns));
   check_running();
 }
 
