@@ -69,7 +69,8 @@ set_tests_properties(install.guide install.cpp-library PROPERTIES ${cluster} FIX
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
   kvs_install_test(clang-host clang_host.cmake -DSOURCE=${CMAKE_SOURCE_DIR} -DCC=clang -DCXX=clang++
     -DWERROR=${KVS_WERROR})
-  set_tests_properties(install.clang-host PROPERTIES FIXTURES_SETUP clang COST 200 TIMEOUT 1800)
+  # With an empty cache, it compiles for ten minutes, of which the other tests leave it a fraction.
+  set_tests_properties(install.clang-host PROPERTIES FIXTURES_SETUP clang COST 200 TIMEOUT 5400)
   foreach(plugins_and_folder "clang;." "gcc;mixed")
     list(POP_FRONT plugins_and_folder plugins folder)
     set(name install.clang-host-with-${plugins}-plugins)
