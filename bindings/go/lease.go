@@ -77,8 +77,11 @@ func (l *Lease) Release() error {
 		return err
 	}
 	l.isRevoked = true
-	lock := l.lock.Load()
-	l.wasGone.Store(!l.mayHaveRevoked && (err != nil || lock != nil && lock.hadLostKey(result.Deleted, result.Revision, revoke.timeout)))
+	if err != nil {
+		l.wasGone.Store(!l.mayHaveRevoked)
+	} else if lock := l.lock.Load(); lock != nil {
+		l.wasGone.Store(lock.hadLostKey(result.Deleted, result.Revision, revoke.timeout))
+	}
 	return nil
 }
 

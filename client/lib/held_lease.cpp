@@ -47,7 +47,7 @@ class HeldLease::Keeper {
     may_have_revoked_ = may_have_revoked_ || client_.impl_->caller().was_repeated();
     if (!revoked && revoked.error().kind != ErrorKind::kNotFound) return revoked.error();
     is_revoked_ = true;
-    if (was_held_ && !may_have_revoked_) was_held_ = revoked && had_key(*revoked);
+    was_held_ = was_held_ && (revoked ? had_key(*revoked) : may_have_revoked_);
     return was_held_;
   }
 

@@ -78,7 +78,7 @@ class AsyncLease:
         call = Call("DELETE", f"/leases/{self.id}", is_write=True)
         try:
             revoked = await self._caller.run(call, scope)
-            if self._was_held and not call.may_have_happened:
+            if self._was_held:
                 self._was_held = await self._was_intact(revoked, scope)
         except KvstoreError as error:
             if error.code == "lease_not_found":

@@ -76,15 +76,14 @@ export class Lease {
     const call: Call = { method: "DELETE", path: `/leases/${this.id}`, timeoutMs, lane: "revocation", lingers: true, isWrite: true };
     const reads = new Reads(this.#caller, AbortSignal.timeout(Math.ceil(timeoutMs)), "revocation");
     leaving.add(this);
-    const isGone = await this.#caller.run<Revoked>(call).then((revoked) => this.hadLostKey?.(reads, revoked) ?? false, (error) => {
-      if (error.code === "lease_not_found") return true;
+    this.#wasGone = await this.#caller.run<Revoked>(call).then((revoked) => this.hadLostKey?.(reads, revoked) ?? false, (error) => {
+      if (error.code === "lease_not_found") return !this.#mayHaveRevoked && !call.mayHaveHappened;
       this.#revocation = undefined;
       if (error.code !== "closed") settings.warn(`lease ${this.id} was not revoked, and will expire: ${error.message}`);
       return false;
     });
     leaving.delete(this);
     this.#mayHaveRevoked ||= call.mayHaveHappened;
-    this.#wasGone = isGone && !this.#mayHaveRevoked;
   }
 
   /** @internal */
