@@ -187,6 +187,9 @@ Supervisor::Advice Controller::advice() const {
                                  ctx_.identity().name, kHowToEmpty),
           .reverted =
               fmt::format("remove it, empty its data directory and add it again{}", kHowToEmpty),
+          .silent =
+              "is connected but does not respond: check whether its process is suspended or "
+              "overloaded, and whether it can reach the leader",
           .lost_quorum =
               "'Recovering from a lost quorum' in docs/operate/recovery.md, which uses "
               "'kvstore-client cluster recover'"};

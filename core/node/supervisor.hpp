@@ -80,6 +80,7 @@ class Supervisor {
   struct Advice {
     std::string removed;      // for a node that has left the group
     std::string reverted;     // how to rebuild a node that has lost entries
+    std::string silent;       // for a member that is connected, but does not respond
     std::string lost_quorum;  // the guide to follow
   };
   virtual Advice advice() const { return {}; }

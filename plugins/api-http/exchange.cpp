@@ -124,7 +124,7 @@ Task<> Exchange::read_more() {
   check_active();
   session_.read_body(&next_piece_, kBodyPieceBytes);
   for (; next_piece_.empty() && session_.is_reading_body(); check_active())
-    co_await await_client(request_.keyspace, request_.group);
+    co_await sleep_in(request_.keyspace, request_.group);
   body_ = std::exchange(next_piece_, {});
   request_.body = body_;
   request_.body_complete = session_.is_body_complete();
@@ -195,7 +195,7 @@ void Exchange::send(Response response) {
 
 Task<> Exchange::writable() {
   for (check_active(); session_.is_full(); check_active())
-    co_await await_client(request_.keyspace, request_.group);
+    co_await sleep_in(request_.keyspace, request_.group);
 }
 
 void Exchange::write(std::string_view piece) {

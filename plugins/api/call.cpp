@@ -28,11 +28,11 @@ void Call::explain(std::string_view keyspace, uint64_t group, sdk::EngineError* 
   if (auto cause = scheduler_->context().misdirection(keyspace, group)) *error = std::move(*cause);
 }
 
-Task<> Call::await_client(std::string_view keyspace, uint64_t group, uint64_t until_ns) {
+Task<> Call::sleep_in(std::string_view keyspace, uint64_t group, uint64_t until_ns) {
   const uint64_t check_ns = group == 0 ? net::kNever : now_ns() + 1'000 * net::kNsPerMs;
   co_await sleep(std::min(until_ns, check_ns));
-  if (now_ns() >= check_ns && scheduler_->context().keyspaces.group_of(keyspace) != group)
-    throw sdk::EngineError(KVS_E_CLOSED, "the keyspace was deleted or recovered");
+  if (now_ns() >= check_ns && scheduler_->context().is_replaced(keyspace, group))
+    throw sdk::EngineError(KVS_E_CLOSED, kKeyspaceReplaced);
 }
 
 void Call::cancel() {

@@ -60,9 +60,9 @@ class Call : public std::enable_shared_from_this<Call> {
   virtual Task<> serve() = 0;
   // Replaces `error` with Context::misdirection() if that is its cause, and nothing was written.
   void explain(std::string_view keyspace, uint64_t group, sdk::EngineError* error) const;
-  // Like sleep(), but throws if the keyspace was deleted or recovered.  A recovery waits for the
-  // handles of the old replica, so a slow client must not keep them open.
-  Task<> await_client(std::string_view keyspace, uint64_t group, uint64_t until_ns = net::kNever);
+  // Like sleep(), but throws if the keyspace is replaced.  A recovery waits for the handles of the
+  // old replica, so a slow client must not keep them open.
+  Task<> sleep_in(std::string_view keyspace, uint64_t group, uint64_t until_ns = net::kNever);
 
  private:
   friend class Scheduler;

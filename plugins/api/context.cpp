@@ -15,6 +15,10 @@ Context::Context(const Setup& setup, const net::ServerOptions& options, const st
       queued_readers_max(engine.limits().readers_max / 64),
       pool(protocol + "-work", options.work_threads, threads_max) {}
 
+bool Context::is_replaced(std::string_view keyspace, uint64_t group) const {
+  return group != Keyspace::kMissing && keyspaces.group_of(keyspace) != group;
+}
+
 std::optional<sdk::EngineError> Context::misdirection(std::string_view keyspace,
                                                       uint64_t group) const {
   try {

@@ -26,6 +26,8 @@ struct Setup {
   net::ListenAddress address;
 };
 
+inline constexpr const char* kKeyspaceReplaced = "the keyspace was deleted or recovered";
+
 // A plugin derives from it, and adds its protocols.  Destroy it after the server.  [any-thread]
 class Context : public net::Service {
  public:
@@ -38,6 +40,8 @@ class Context : public net::Service {
   // Returns UNREACHABLE if this node cannot tell whether it exists, or learned of it only after
   // the request was bound to `group`.
   std::optional<sdk::EngineError> misdirection(std::string_view keyspace, uint64_t group) const;
+  // Returns true if the keyspace was deleted or recovered since a request was bound to `group`.
+  bool is_replaced(std::string_view keyspace, uint64_t group) const;
   Scheduler* scheduler(size_t loop_index) const { return schedulers_[loop_index].get(); }
 
   const sdk::Engine engine;

@@ -53,6 +53,8 @@ def test_the_advised_command_heals_a_degraded_keyspace():
         shutil.rmtree(victim.data_dir / "replicas")
         victim.restart()
         command = await_problem(first, "'events' is degraded; .* run 'kvstore-client (.*)'")[1]
+        wait_for("the advice of its own status", lambda: "'node3' has no replica that responds" in str(
+            run_client(first, "--keyspace=events", "cluster-status")))
         client(first, *command.split(), "--wait")
         await_problem(first, r"\A\Z")
         for node in cluster.nodes[1:]:

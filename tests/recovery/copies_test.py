@@ -84,7 +84,8 @@ def test_an_old_clone_harms_nothing_while_its_original_is_stopped():
                     file.exists() and file.read_text() != text for file, text in zip(files, before)))
             cluster[0].stop()
             copy.start()
-            assert request(copy, "PUT", "/kv/clone?timeout=3s", "v")[0] >= 500
+            # It closes its connections when it restarts as a copy.
+            assert wait_for("a response", lambda: request(copy, "PUT", "/kv/clone?timeout=3s", "v"))[0] >= 500
             cluster[0].restart()
             equal(keys(cluster[0]), ["a"])
 

@@ -6,6 +6,7 @@ import concurrent.futures
 import json
 import os
 import shutil
+import threading
 
 from harness import MIB, Cluster, equal, wait_for
 from harness.api import ok, refusal, request, stalled, turn_auth_on
@@ -62,6 +63,17 @@ def test_the_most_recent_survivor_is_chosen():
         assert after["cluster_id"] != before["cluster_id"]
         await_agreement(first, "events")
         wait_for("the old files to go", lambda: all(folders(node) == ["events"] for node in cluster.nodes))
+
+
+def test_a_slow_survivor_is_not_taken_for_a_lost_one():
+    with Cluster() as cluster:
+        first, survivor, victim = cluster[0], add_host(cluster), add_host(cluster)
+        create(first, "events", nodes=[survivor.name, victim.name])
+        lose_replicas(victim)
+        await_loss(first)
+        survivor.pause()
+        threading.Timer(0.8, survivor.resume).start()
+        equal(ok(first, "POST", RECOVER, {"name": "events"})["from"], survivor.name)
 
 
 def test_a_deposed_leader_with_a_longer_log_is_not_chosen():

@@ -19,7 +19,7 @@ void KeyspaceMonitor::tick(uint64_t now_ms) {
     without_backup_.clear();
   } else if (now_ms >= next_survey_ms_) {
     next_survey_ms_ = now_ms + kMonitorIntervalMs;
-    take_survey(ctx_, local_, &forwarder_, next_survey_ms_,
+    take_survey(ctx_, local_, &forwarder_, now_ms + kSurveyTimeoutMs,
                 std::bind_front(&KeyspaceMonitor::on_survey, this));
   }
 }

@@ -16,8 +16,6 @@
 namespace kvstore::node {
 namespace {
 
-constexpr uint64_t kSurveyTimeoutMs = 500;
-
 // Says how to replace the lost replica on this node.
 std::string replacement_advice(const Keyspace& keyspace, const std::string& node, bool is_spare,
                                const Membership& members) {
@@ -499,9 +497,8 @@ void take_survey(const Context& ctx, const LocalReplicas& local, Forwarder* forw
       inquiry->survey.add(node, outcome.json);
       if (--inquiry->outstanding == 0) inquiry->done(inquiry->survey);
     };
-    ControlPtr ask =
-        own_request(Addressee::kMember, kLocalReplicasVerb, arguments,
-                    std::min(deadline_ms, ctx.now_ms() + kSurveyTimeoutMs), std::move(on_response));
+    ControlPtr ask = own_request(Addressee::kMember, kLocalReplicasVerb, arguments, deadline_ms,
+                                 std::move(on_response));
     if (member.id == ctx.identity().id) {
       local.describe(std::move(ask));
     } else {

@@ -123,6 +123,10 @@ class Survey {
   std::map<raft::NodeId, BackupReport> backups_;  // by node
 };
 
+inline constexpr uint64_t kSurveyTimeoutMs = 500;
+// For a verb that fails without a response, so that it does not take a slow member for a lost one.
+inline constexpr uint64_t kPatientSurveyMs = 2'000;
+
 // Calls `done` once, on the executor.  It may do so before it returns.  If `backup_of` names a
 // keyspace, the members also look for its backup.
 void take_survey(const Context& ctx, const LocalReplicas& local, Forwarder* forwarder,

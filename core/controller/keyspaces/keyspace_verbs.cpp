@@ -164,7 +164,7 @@ void KeyspaceVerbs::create(ControlPtr control) {
       return start(std::move(call), backup->settings);
     call->fail({Code::kBusy, backup_node + " has the backup, but does not respond: try again"});
   };
-  survey(std::move(control), restore, name);
+  survey(std::move(control), restore, kPatientSurveyMs, name);
 }
 
 void KeyspaceVerbs::update(ControlPtr control) {
@@ -269,7 +269,8 @@ void KeyspaceVerbs::recover(ControlPtr control) {
   const auto start = [=, this](ControlPtr call, const Survey& found) {
     start_recovery(std::move(call), request, is_dry_run, found);
   };
-  survey(std::move(control), start, request.backup_node.empty() ? "" : request.name);
+  survey(std::move(control), start, kPatientSurveyMs,
+         request.backup_node.empty() ? "" : request.name);
 }
 
 void KeyspaceVerbs::start_recovery(ControlPtr control, const RecoveryRequest& request,
@@ -451,11 +452,12 @@ void KeyspaceVerbs::get(ControlPtr control) {
 
 void KeyspaceVerbs::survey(ControlPtr control,
                            std::function<void(ControlPtr, const Survey&)> respond,
-                           const std::string& backup_of) {
+                           uint64_t timeout_ms, const std::string& backup_of) {
   leader_.confirm(
       std::move(control), [=, this, respond = std::move(respond)](ControlPtr confirmed) {
         // A member that hangs must not use up the time of the call.
-        const uint64_t deadline_ms = std::midpoint(ctx_.now_ms(), confirmed->deadline_ms);
+        const uint64_t deadline_ms = std::min(std::midpoint(ctx_.now_ms(), confirmed->deadline_ms),
+                                              ctx_.now_ms() + timeout_ms);
         const uint64_t number = held_.hold(std::move(confirmed));
         const auto done = [=, this](const Survey& found) {
           if (ControlPtr call = held_.take(number)) respond(std::move(call), found);
@@ -551,7 +553,8 @@ void KeyspaceVerbs::tick() {
 }
 
 void KeyspaceVerbs::check(Wait wait) {
-  take_survey(ctx_, local_, &forwarder_, wait.until_ms, [this, wait](const Survey& found) mutable {
+  const uint64_t until_ms = std::min(wait.until_ms, ctx_.now_ms() + kSurveyTimeoutMs);
+  take_survey(ctx_, local_, &forwarder_, until_ms, [this, wait](const Survey& found) mutable {
     const Status stopped = wait.has_stopped ? wait.has_stopped(found, wait.version) : Status();
     if (stopped.ok()) wait.has_stopped = nullptr;
     const Keyspace* keyspace = wait.creates ? catalog_->find(wait.name) : nullptr;

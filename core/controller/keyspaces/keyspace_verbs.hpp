@@ -50,7 +50,7 @@ class KeyspaceVerbs {
 
   // Confirms the leadership and asks the members.  Fails the call instead if that takes too long.
   void survey(ControlPtr control, std::function<void(ControlPtr, const Survey&)> respond,
-              const std::string& backup_of = "");
+              uint64_t timeout_ms = kSurveyTimeoutMs, const std::string& backup_of = "");
   // Tries once to make a change that no client has asked for.  `edit` may run several times.
   void change_automatically(std::function<void(Placement*)> edit);
   // Repeats the surveys of the requests that wait for the members.

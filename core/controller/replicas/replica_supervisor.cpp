@@ -40,6 +40,7 @@ void ReplicaSupervisor::on_applied() {
 Supervisor::Advice ReplicaSupervisor::advice() const {
   return {.removed = "this node's replica has left the keyspace",
           .reverted = "move its replica, also to this node, to build it again",
+          .silent = "has no replica that responds: 'kvstore-client keyspace list' says why",
           .lost_quorum =
               "the advice of 'kvstore-client cluster-status', or 'Recovering a keyspace' in "
               "docs/operate/recovery.md"};

@@ -254,10 +254,7 @@ void StatusReport::explain_silence(const MemberInfo& member, ordered_json* entry
   const uint64_t silent_ms = ctx_.now_ms() - peer->heard_ms;
   (*entry)["silent_ms"] = silent_ms;
   if (entry->contains("problem") || silent_ms < kSilentMemberMs) return;
-  (*entry)["problem"] = fmt::format(
-      "'{}' is connected but does not respond: check whether its process is suspended or "
-      "overloaded, and whether it can reach the leader",
-      member.name);
+  (*entry)["problem"] = fmt::format("'{}' {}", member.name, ctx_.supervisor().advice().silent);
 }
 
 // Returns the members and admissions known to this node. The leader adds their progress.

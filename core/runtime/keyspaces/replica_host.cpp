@@ -289,7 +289,7 @@ Status ReplicaHost::create(const Keyspace& keyspace, raft::NodeId replica) {
     return {Code::kCancelled, "the node is starting"};
   const Keyspace* predecessor = hosting_->record().catalog->predecessor(keyspace.name);
   if (predecessor != nullptr && !keyspace.ignores_survivors && restores(keyspace, replica))
-    return recover(keyspace, replica, *predecessor);
+    return recover(keyspace, replica, options.data_dir, *predecessor);
   const std::string staged = layout::restore_folder(data_dir(), keyspace.name);
   const std::string backup = restores(keyspace, replica) ? staged : "";
   if (backup.empty() && ::access(staged.c_str(), F_OK) == 0) {
@@ -306,7 +306,7 @@ Status ReplicaHost::create(const Keyspace& keyspace, raft::NodeId replica) {
 }
 
 Status ReplicaHost::recover(const Keyspace& keyspace, raft::NodeId replica,
-                            const Keyspace& predecessor) {
+                            const std::string& folder, const Keyspace& predecessor) {
   const ReplicaInfo* own = predecessor.staying_on(keyspace.find(replica)->node_name);
   if (own == nullptr) return corrupt("the catalog of keyspaces lacks the survivor of a recovery");
   if (closing_.contains(own->id)) {
@@ -316,11 +316,11 @@ Status ReplicaHost::recover(const Keyspace& keyspace, raft::NodeId replica,
         {Code::kBusy, "the recovery waits for clients that still use the old replica"});
   }
   // The remains of an interrupted copy would take its space.
-  if (Status s = remove_folder(folders_.at(replica)); !s.ok()) return s;
+  if (Status s = remove_folder(folder); !s.ok()) return s;
   Status status = copy_survivor(predecessor, own->id, keyspace, replica);
   if (status.ok() || status.code() == Code::kCancelled) return status;
   failed_restores_[replica] = status.message();
-  const Status removed = remove_folder(folders_.at(replica));
+  const Status removed = remove_folder(folder);
   return removed.ok() ? invalid(status.message()) : removed;
 }
 

@@ -70,7 +70,8 @@ class ReplicaHost final : private HostingPort {
   bool close_unused(bool waits);
   Status make_room();
   Status may_restore(raft::NodeId replica, const std::string& backup, uint64_t needed_bytes);
-  Status recover(const Keyspace& keyspace, raft::NodeId replica, const Keyspace& predecessor);
+  Status recover(const Keyspace& keyspace, raft::NodeId replica, const std::string& folder,
+                 const Keyspace& predecessor);
   Status copy_survivor(const Keyspace& predecessor, raft::NodeId source, const Keyspace& keyspace,
                        raft::NodeId replica);
   Status open_shared_log();

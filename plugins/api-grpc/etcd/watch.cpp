@@ -343,10 +343,8 @@ Task<> serve_watch_session(Call& call) {
     if (error.status == KVS_E_UNAUTHENTICATED)
       throw etcd_error(Code::kUnavailable, "invalid auth token");
     // A deletion would otherwise look like a stop, after which they resume too.
-    const sdk::Keyspaces& keyspaces = call.context().keyspaces;
-    if (keyspaces.group_of(keyspaces.own()) != call.keyspace().group &&
-        call.keyspace().group != KeyspaceState::kMissing)
-      throw Status(Code::kNotFound, "the keyspace was deleted or recovered");
+    if (call.context().is_replaced(call.context().keyspaces.own(), call.keyspace().group))
+      throw Status(Code::kNotFound, api::kKeyspaceReplaced);
     if (error.status != KVS_E_BUSY) throw;
     throw Status(Code::kUnavailable, error.message);
   }

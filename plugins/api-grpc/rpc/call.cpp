@@ -110,8 +110,10 @@ void Call::check_running() const {
 
 Task<> Call::wait(uint64_t until_ns) {
   check_running();
-  co_await await_client(context().keyspaces.own(), can_send() ? 0 : keyspace_->group,
-                        std::min(until_ns, metadata_.deadline_ns));
+  until_ns = std::min(until_ns, metadata_.deadline_ns);
+  Task<> pause = can_send() ? sleep(until_ns)
+                            : sleep_in(context().keyspaces.own(), keyspace_->group, until_ns);
+  co_await pause;
   check_running();
 }
 
