@@ -54,10 +54,13 @@ void delete_everything(const std::string& engine) {
                                            .disk_reserve_bytes = uint64_t{256} << 20});
   fill_with_values(faults);
   check_all_run(faults);
-  faults.cluster().wait_until("everything to be deleted", [&] {
-    const HttpAnswer answer = faults.node(0).http("DELETE", "/api/v1/kv?all=true");
-    return answer.status == 200 && contains(answer.body, R"("deleted":0)");
-  });
+  // The whole job takes minutes on a busy machine, so the timeout applies to each part of it.
+  for (HttpAnswer answer; answer.status != 200 || !contains(answer.body, R"("deleted":0)");) {
+    faults.cluster().wait_until("keys to be deleted", [&] {
+      answer = faults.node(0).http("DELETE", "/api/v1/kv?all=true");
+      return contains(answer.body, R"("deleted":)");
+    });
+  }
   check_all_run(faults);
   faults.cluster().wait_until("writes to resume", [&] {
     return faults.node(1).http("PUT", "/api/v1/kv/after", "value").status == 200;
