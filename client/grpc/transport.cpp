@@ -1,5 +1,6 @@
 #include "transport.hpp"
 
+#include <algorithm>
 #include <stdexcept>
 
 #include "channel.hpp"
@@ -7,6 +8,9 @@
 
 namespace kvstore::client {
 namespace {
+
+// The kernel accepts connections for a suspended server, which must not use all the time.
+constexpr std::chrono::seconds kHandshakeLimit{2};
 
 class GrpcConnection final : public GrpcChannel {
  public:
@@ -25,7 +29,8 @@ class GrpcConnection final : public GrpcChannel {
     }
     try {
       // Nothing is sent before the handshake, so a failure here has a known outcome.
-      while (!session_->is_established()) transfer(deadline);
+      const Deadline established_by = std::min(deadline, Clock::now() + kHandshakeLimit);
+      while (!session_->is_established()) transfer(established_by);
       if (request.cancel != nullptr && request.cancel->is_cancelled()) {
         throw ExchangeFailure{ExchangeEnd::kNotConnected, "cancelled"};
       }

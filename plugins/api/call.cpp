@@ -29,9 +29,8 @@ void Call::explain(std::string_view keyspace, uint64_t group, sdk::EngineError* 
 }
 
 Task<> Call::sleep_in(std::string_view keyspace, uint64_t group, uint64_t until_ns) {
-  const uint64_t check_ns = group == 0 ? net::kNever : now_ns() + 1'000 * net::kNsPerMs;
-  co_await sleep(std::min(until_ns, check_ns));
-  if (now_ns() >= check_ns && scheduler_->context().is_replaced(keyspace, group))
+  co_await sleep(group == 0 ? until_ns : std::min(until_ns, now_ns() + 1'000 * net::kNsPerMs));
+  if (group != 0 && scheduler_->context().is_replaced(keyspace, group))
     throw sdk::EngineError(KVS_E_CLOSED, kKeyspaceReplaced);
 }
 

@@ -184,6 +184,13 @@ def test_wrong_servers():
         assert "connection refused" in run("grpc", other, "put k v", 3)[1]
 
 
+def test_a_write_without_an_id_passes_a_suspended_server():
+    with Cluster(3) as cluster:
+        nodes = [*cluster.followers(), cluster.leader()]
+        nodes[0].pause()
+        run("grpc", nodes, "put k v --no-request-id")
+
+
 def test_expired_request_ids():
     with Cluster() as cluster:
         run("grpc", cluster, "put k v --request-id old")

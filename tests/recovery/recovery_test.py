@@ -3,16 +3,19 @@
 Method: real servers lose the folders of their replicas.
 """
 import concurrent.futures
+import contextlib
 import json
 import os
 import shutil
 import threading
+import time
 
-from harness import MIB, Cluster, equal, wait_for
+from harness import MIB, Cluster, equal, make_channel, make_stub, wait_for
 from harness.api import ok, refusal, request, stalled, turn_auth_on
 from harness.disks import fill_small_disk, use_small_disk
-from harness.keyspaces import add_host, await_agreement, create, encrypted_node, folders, nodes_of
+from harness.keyspaces import add_host, await_agreement, create, encrypted_node, folders, nodes_of, with_listeners
 from harness.programs import client, salvage
+from harness.relay import Relay
 
 RECOVER = "/cluster/recover-keyspace"
 VALUE = os.urandom(MIB // 2)
@@ -175,6 +178,54 @@ def test_a_repeat_keeps_the_most_recent_survivor():
         equal(client(first, "--keyspace", "events", "get", "k"), "acknowledged\n")
 
 
+def recover_without(host, first):
+    host.kill()
+    client(first, "member", "remove", host.name, "--force")
+    await_loss(first)
+    ok(first, "POST", RECOVER, {"name": "events"})
+    wait_for("the recovery", lambda: request(first, "GET", "/keyspaces/events/kv/0")[0] == 200)
+
+
+def test_an_unread_range_does_not_hold_up_a_recovery():
+    def stall(pieces):
+        for piece in pieces:
+            if len(piece) > 10_000:
+                has_begun.set()
+                threading.Event().wait()
+            yield piece
+
+    has_begun = threading.Event()
+    with with_listeners(1, "events") as cluster:
+        first, host = cluster[0], add_host(cluster)
+        create(first, "events", nodes=[first.name, host.name])
+        fill(first, 24)
+        with Relay(first.own_grpc, lambda link: link.forward(responses=stall)) as relay:
+            stub = make_stub(make_channel(relay.address), "etcdserverpb.KV", None, [])
+            unread = stub.Range.future(key=b"\0", range_end=b"\0")
+            wait_for("the response", has_begun.is_set)
+            recover_without(host, first)
+            relay.cut()
+            unread.cancel()
+
+
+def begin_slow_upload(node):
+    def trickle():
+        with contextlib.suppress(OSError):
+            while True:
+                connection.send(b"x")
+                time.sleep(0.1)
+
+    def applied():
+        return ok(node, "GET", "/keyspaces/events/cluster/status")["applied_index"]
+
+    before, connection = applied(), node.connect(node.http_port)
+    connection.putrequest("PUT", "/api/v1/keyspaces/events/kv/upload")
+    connection.putheader("Content-Length", 60 * MIB)
+    connection.endheaders(VALUE * 5)
+    threading.Thread(target=trickle, daemon=True).start()
+    wait_for("the first parts", lambda: applied() >= before + 2)
+
+
 def test_slow_clients_do_not_hold_up_a_recovery():
     cluster = Cluster()
     first = cluster[0]
@@ -189,10 +240,9 @@ def test_slow_clients_do_not_hold_up_a_recovery():
             fill(first, 16)
             ok(first, "PUT", root + "/kv/large", VALUE * 16)
             with stalled(first, 1, root + "/kv/large"), stalled(first, 1, root + "/admin/snapshot"):
-                host.kill()
-                client(first, "member", "remove", host.name, "--force")
-                await_loss(first)
-                assert "with 17 keys" in client(first, "keyspace", "recover", "events")
+                begin_slow_upload(first)
+                recover_without(host, first)
+                equal(ok(first, "GET", root)["keys"], 17)
 
 
 def test_a_recovery_needs_disk_space_and_a_survivor():

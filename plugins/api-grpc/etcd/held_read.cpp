@@ -1,6 +1,5 @@
 #include "etcd/held_read.hpp"
 
-#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -39,7 +38,7 @@ bool HeldRead::take_slot() {
 Task<> await_client(Call& call, std::function<void()> release) {
   uint64_t due_ns = call.now_ns() + kIdleReaderNs;
   while (!call.can_send()) {
-    co_await call.sleep(std::min(due_ns, call.metadata().deadline_ns));
+    co_await call.pause(due_ns);
     call.check_active();
     if (call.now_ns() < due_ns) continue;
     release();

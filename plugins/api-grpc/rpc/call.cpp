@@ -108,12 +108,15 @@ void Call::check_running() const {
   if (is_stopping()) throw EngineError(KVS_E_CLOSED, "the server is shutting down");
 }
 
+Task<> Call::pause(uint64_t until_ns) {
+  until_ns = std::min(until_ns, metadata_.deadline_ns);
+  return can_send() ? sleep(until_ns)
+                    : sleep_in(context().keyspaces.own(), keyspace_->group, until_ns);
+}
+
 Task<> Call::wait(uint64_t until_ns) {
   check_running();
-  until_ns = std::min(until_ns, metadata_.deadline_ns);
-  Task<> pause = can_send() ? sleep(until_ns)
-                            : sleep_in(context().keyspaces.own(), keyspace_->group, until_ns);
-  co_await pause;
+  co_await pause(until_ns);
   check_running();
 }
 

@@ -101,6 +101,8 @@ class Call : public api::Call {
   // Waits for wake() or until the given time, and may return earlier.  Throws if the call is
   // cancelled, its deadline has passed or the server is stopping.  One wait at a time.
   Task<> wait(uint64_t until_ns = net::kNever);
+  // The same, but throws only if the client is slow, and its keyspace is replaced.
+  Task<> pause(uint64_t until_ns);
   // [any-thread] Throws Status if the call is cancelled or its deadline has passed.
   void check_active() const override;
 
