@@ -22,9 +22,7 @@ function(kvs_add_cases area command environment properties alone in_turn)
   foreach(filter ${filters})
     string(REGEX MATCHALL "[A-Za-z0-9_]+" words "${filter}")
     list(JOIN words "-" case)
-    # Linux shares the processors among sessions, so a case with many threads cannot starve the others.
-    # Ctrl-C does not reach another session, so the case gets it when CTest ends.
-    add_test(${area}.${case} setpriv --pdeathsig INT setsid ${command} "--test-case=${filter}")
+    add_test(${area}.${case} ${command} "--test-case=${filter}")
     # doctest reports success when a filter selects nothing.
     set_tests_properties(${area}.${case} PROPERTIES ${properties} ENVIRONMENT "${environment}"
       FAIL_REGULAR_EXPRESSION "test cases: +0 ")
