@@ -116,7 +116,8 @@ class Agent:
 
     def exits_before(self, text):
         """Waits until the log has the text, or the agent has failed."""
-        wait_for(f"'{text}' or an exit", lambda: self.process.poll() is not None or text in self.log())
+        # It first runs rclone a dozen times, which takes half a minute on a busy machine.
+        wait_for(f"'{text}' or an exit", lambda: self.process.poll() is not None or text in self.log(), 4 * TIMEOUT)
         if text in self.log():
             return False
         equal(self.wait_exit(), 5)
