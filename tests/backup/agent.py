@@ -13,6 +13,8 @@ from harness import CLIENT, TIMEOUT, equal, spawn, wait_for
 
 # A loaded machine must not cause elections, unless a test wants them.
 CALM = {"raft.election_timeout_ms": 1000}
+# One step of the agent may run rclone a dozen times, which is slow on a busy machine.
+PATIENCE = 4 * TIMEOUT
 
 
 def client(*arguments, code=0, env=None):
@@ -109,15 +111,14 @@ class Agent:
         def check():
             assert self.process.poll() is None, f"the agent exited with {self.process.returncode}"
             return condition()
-        return wait_for(what, check)
+        return wait_for(what, check, PATIENCE)
 
     def wait_log(self, text, count=1):
         self.wait_until(f"'{text}' in the agent's log", lambda: self.log().count(text) >= count)
 
     def exits_before(self, text):
         """Waits until the log has the text, or the agent has failed."""
-        # It first runs rclone a dozen times, which takes half a minute on a busy machine.
-        wait_for(f"'{text}' or an exit", lambda: self.process.poll() is not None or text in self.log(), 4 * TIMEOUT)
+        wait_for(f"'{text}' or an exit", lambda: self.process.poll() is not None or text in self.log(), PATIENCE)
         if text in self.log():
             return False
         equal(self.wait_exit(), 5)

@@ -47,8 +47,9 @@ target_compile_definitions(cluster_test PRIVATE
   KVS_COUNT_ALLOCATIONS_LIBRARY="$<TARGET_FILE:kvs_count_allocations>")
 
 set(properties LABELS cluster TIMEOUT 600 PROCESSORS 2 COST 100 SKIP_RETURN_CODE 77)
-# The filled disks take several GiB of memory.
-kvs_discover_tests(cluster PROGRAM cluster_test ALONE cost-per-request IN_TURN ^filled-disks
+# The filled disks take several GiB of memory.  The 600 clients of a burst would starve other tests.
+kvs_discover_tests(cluster PROGRAM cluster_test IN_TURN ^filled-disks
+  ALONE cost-per-request filled-disks-recover-after-a-burst-into-many-keyspaces
   PROPERTIES ${properties})
 
 add_test(NAME cluster.through-nginx COMMAND ${CMAKE_SOURCE_DIR}/tests/support/needs nginx
